@@ -25,13 +25,9 @@ import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '#common/c
 import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
 import { dropChannel, historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
-import { Authenticator, noTokens } from './calls/authenticator.js';
 import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
 import { DroppedCalls } from './calls/dropped-calls.js';
-import { firstLogin } from './calls/first-login.js';
-import { ClusterGuard } from './calls/guard/cluster-guard.js';
-import { GuardedConnection } from './calls/guard/guarded-connection.js';
-import { probe } from './calls/guard/probe.js';
+import { type Connectivity, createConnectivity } from './calls/connectivity.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
 import { LeaseKeeper } from './calls/stream/lease-keeper.js';
 import { OpenStreams } from './calls/stream/member-stream.js';
@@ -46,8 +42,6 @@ import { parseEndpoints } from './core/endpoints.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
 import type { Revision } from './core/ids.js';
 import { LoadControl } from './core/load-control.js';
-import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.js';
-import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
 import { checkOptions, findUnknownOptions, rejectUnshared, type OptionPolicy } from './core/option-names.js';
@@ -58,8 +52,7 @@ import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { clientRandom, randomId } from './lib/random.js';
 import { Admission } from './recipes/runtime/admission.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
-import { Connections } from './transport/connections.js';
-import type { MemberConnection, Transport } from './transport/transport.js';
+import type { Transport } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import { namespaceFrom } from './wire/key-range.js';
@@ -157,6 +150,7 @@ export async function connectOnce<Result>(
   const assertOneCluster = (): Promise<void> | undefined => guard && orAborted(guard.assertOneCluster(signal), signal);
   let opened: Opened | undefined;
   guard?.beginOpening();
+  deps.connections.expectHeartbeats(true);
   try {
     const leftMs = prepare === undefined ? connectTimeout : await prepare();
     if (signal?.aborted === true) throw canceled(signal);
@@ -235,12 +229,8 @@ function readPasswordFile(path: string): string {
 export interface SharedDeps
   extends SessionCallerOptions,
     AdminRpcDeps,
+    Connectivity,
     Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions' | 'waitForOwnLocks'> {
-  readonly watchRotation: StreamRotation;
-  readonly leaseRotation: StreamRotation;
-  readonly leaseConnectionTo: (address: string) => MemberConnection;
-  /** Undefined if the transport can reach only one cluster. */
-  readonly guard: ClusterGuard | undefined;
   readonly tokenMonitor: TokenMonitor;
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
@@ -279,29 +269,8 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport: Transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
-
-  const connections = new Connections(transport, clock);
-  // Keepalives use separate connections, so that other traffic cannot delay them.
-  const leaseConnections = new Connections(transport, clock);
-  const discovered: DiscoveredMembers = { addresses: [] };
-  const rotation = new MemberRotation(addresses, random, discovered);
-  const guarded = (pool: Connections, address: string): MemberConnection =>
-    guard === undefined ? pool.to(address) : new GuardedConnection(guard, address, pool.to(address));
-  const connectionTo = (address: string): MemberConnection => guarded(connections, address);
-  const authenticator = auth === undefined ? undefined : new Authenticator(auth, rotation, connectionTo);
-  const tokens = authenticator ?? noTokens;
-  const guard =
-    transport.isSingleCluster === true
-      ? undefined
-      : new ClusterGuard({
-          endpoints: addresses,
-          discovered,
-          clock,
-          logger,
-          connectionTo: (address) => connections.to(address),
-          probe: (connection) => probe({ tokens, auth }, connection),
-        });
-
+  const connectivity = createConnectivity({ transport, endpoints: addresses, auth, clock, random, logger });
+  const { connections, rotation } = connectivity;
   const tokenMonitor = new TokenMonitor(logger);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusEmitter();
@@ -320,14 +289,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   const identity = { [CLIENT_NAME_HEADER]: encodeClientName(shortClientName(instance)) };
   const renewerData = { addresses, tls, auth, proxy: options.proxy, identity };
   return {
-    rotation,
-    watchRotation: new StreamRotation(addresses, random, discovered),
-    leaseRotation: new StreamRotation(addresses, random, discovered),
-    connectionTo,
-    leaseConnectionTo: (address) => guarded(leaseConnections, address),
-    guard,
-    tokens,
-    authenticator,
+    ...connectivity,
     tokenMonitor,
     closed: closing.signal,
     requests,
@@ -350,7 +312,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
     dropped,
     openStreams,
     board,
-    renewer: usesWorker(options) ? new WorkerKeeper(renewerData, discovered, clock, logger) : undefined,
+    renewer: usesWorker(options) ? new WorkerKeeper(renewerData, rotation, clock, logger) : undefined,
     onEvent(event) {
       if (event.kind === 'retry') return retryChannel.publish(event);
       logger.debug(event.kind, event);
@@ -361,7 +323,6 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
       dropped.close();
       openStreams.close();
       connections.close();
-      leaseConnections.close();
     },
   };
 }
@@ -376,7 +337,7 @@ function logIn(deps: SharedDeps, timeout: number, signal: AbortSignal | undefine
   };
   return retryLoop(deps, { timeout, signal, retryIf, onTimeout }, async (deadlineAt) => {
     const leftMs = (): number => Math.max(1, Math.ceil(deadlineAt - clock.now()));
-    await withTimeout(clock, { timeout: leftMs(), signal }, firstLogin(deps));
+    await withTimeout(clock, { timeout: leftMs(), signal }, deps.tokens.refresh());
     return leftMs();
   });
 }
@@ -389,8 +350,6 @@ interface Opened {
 /** Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
 async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
-  // The probes run beside the handshake. They follow the login, so that members do not count them as denied calls.
-  deps.guard?.probeEndpoints();
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.
   const clientName = `${shortClientName(deps.instance)} ${randomId(deps.random, NAME_WORDS)}`;
@@ -398,6 +357,7 @@ async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: num
   const opening = await orAborted(session.start(leftMs, connectTimeout), signal, () => session.close(0));
   if (opening === 'session') return { caller: session, isExactlyOnce: true };
   await session.close(0);
+  deps.connections.expectHeartbeats(false);
   const caller = new UnaryCaller(deps);
   try {
     await requireEtcd(caller, deps.requests, { signal, timeout: leftMs });
@@ -436,10 +396,9 @@ async function newestRevision(caller: Caller, requests: Requests): Promise<Revis
 
 /** @internal */
 export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactlyOnce: () => boolean): Client {
-  const { connectionTo, tokens, identity, history, requests, board, stats, clock, random, logger } = deps;
+  const { connections, tokens, identity, history, requests, board, stats, clock, random, logger } = deps;
   const streams: WatchStreamOptions = {
-    rotation: deps.watchRotation,
-    connectionTo,
+    connections,
     tokens,
     identity,
     history,
@@ -453,18 +412,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
   history.begin(() => newestRevision(caller, requests));
   const watches = new WatchStream(streams);
   const leaseKeeper =
-    deps.renewer ??
-    new LeaseKeeper({
-      rotation: deps.leaseRotation,
-      connectionTo: deps.leaseConnectionTo,
-      borrowConnectionTo: connectionTo,
-      session: deps.renewals,
-      tokens,
-      identity,
-      clock,
-      random,
-      logger,
-    });
+    deps.renewer ?? new LeaseKeeper({ connections, session: deps.renewals, tokens, identity, clock, random, logger });
   deps.guard?.listeners.add((clusterId, isReplacement) => {
     if (isReplacement) {
       // A restored cluster may have a lease, but not the locks and keys that were attached to it after the backup.

@@ -2,7 +2,6 @@
 import { CONNECT_OPTIONS, type ConnectOptions } from './api/connect-options.js';
 import type { CallerEvent } from './calls/caller.js';
 import { DeferredCaller } from './calls/deferred-caller.js';
-import { firstLogin } from './calls/first-login.js';
 import { pause } from './calls/waiting.js';
 import type { Client } from './client.js';
 import {
@@ -94,5 +93,5 @@ async function prepare(deps: SharedDeps, { tls, transport }: ConnectOptions): Pr
     });
   }
   await deps.renewer?.started();
-  if (deps.authenticator !== undefined) await firstLogin(deps);
+  await deps.authenticator?.refresh();
 }

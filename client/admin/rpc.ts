@@ -1,6 +1,7 @@
 /** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
 import { callError, failoverCodes } from '../calls/call-faults.js';
 import type { CallerOptions, CallOptions } from '../calls/caller.js';
+import type { ConnectionManager } from '../calls/failover/connection-manager.js';
 import { StreamReader } from '../calls/stream/stream-reader.js';
 import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { parseGivenAddress } from '../core/endpoints.js';
@@ -48,6 +49,7 @@ export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
 export interface AdminRpcDeps
   extends OptionPolicy,
     Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
+  readonly connections: ConnectionManager;
   /** Undefined for a client without credentials. */
   readonly authenticator: Authenticator | undefined;
   /** Aborted when the client is closed. */
@@ -219,8 +221,7 @@ export class AdminRpc {
 
   /** A call that names its endpoint may reach another cluster than the client's, so that tools can diagnose both. */
   #connectionTo(member: string, isNamed: boolean): Connection {
-    const connection = this.#deps.connectionTo(member);
-    return (isNamed ? connection.pooled : undefined) ?? connection;
+    return isNamed ? this.#deps.connections.to(member) : this.#deps.connectionTo(member);
   }
 
   #send(call: Call, connection: Connection, timeoutMs: number): Promise<[CallStatus, Uint8Array | undefined]> {

@@ -1,11 +1,17 @@
 /** Obtains an auth token with a user name and password, and replaces the token when a member rejects it. */
 import type { Login } from '#common/connection-settings.js';
-import type { MemberRotation } from '../core/member-rotation.js';
+import { createDeferred } from '#common/deferred.js';
+import { HEARTBEAT_MS } from '#common/heartbeats.js';
+import { PATIENCE_MS } from '../core/connection-policy.js';
 import { QuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
 import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
-import type { Connection, MemberConnection, Metadata } from '../transport/transport.js';
+import type { Connection, Metadata } from '../transport/transport.js';
 import { classifyStatus, type Fault } from './call-faults.js';
+import type { ConnectionManager } from './failover/connection-manager.js';
+import type { ManagedConnection } from './failover/managed-connection.js';
+import { PatientTimer } from './failover/patient-timer.js';
 
 const ATTEMPT_MS = 3_000;
 const ATTEMPTS_MAX = 6;
@@ -19,8 +25,8 @@ export interface Credentials {
 /** Supplies the auth token as gRPC metadata. */
 export interface Tokens {
   metadata(): Metadata;
-  /** Fetches a new token after a member rejected the current one. Rejects with QuorateError. */
-  refresh(preferredMember?: string, connection?: Connection): Promise<void>;
+  /** Fetches a new token after a member rejected the current one, first on `connection` if given. Rejects with QuorateError. */
+  refresh(connection?: ManagedConnection): Promise<void>;
 }
 
 /** The token source of a client without credentials. */
@@ -31,41 +37,40 @@ export const noTokens: Tokens = {
 
 export class Authenticator implements Tokens {
   readonly #credentials: Credentials;
-  readonly #rotation: MemberRotation;
-  readonly #connectionTo: (address: string) => MemberConnection;
+  readonly #connections: ConnectionManager;
+  readonly #clock: Clock;
   #metadata: Metadata = {};
-  /** The logins in flight, by preferred connection or member. */
-  readonly #logins = new Map<Connection | string | undefined, Promise<void>>();
+  /** The client's login in progress, and those of admin calls that name an endpoint. */
+  readonly #logins = new Map<string | undefined, Promise<void>>();
+  /** The requests in flight. Another one on the same connection would only add a password check. */
+  readonly #requests = new Map<ManagedConnection, Promise<string | Fault>>();
+  readonly #cancels = new Set<() => void>();
   /** The `resolve` functions of the pending `login` calls. */
   readonly #waiters = new Set<() => void>();
 
-  constructor(credentials: Credentials, rotation: MemberRotation, connectionTo: (address: string) => MemberConnection) {
+  constructor(credentials: Credentials, connections: ConnectionManager, clock: Clock) {
     this.#credentials = credentials;
-    this.#rotation = rotation;
-    this.#connectionTo = connectionTo;
+    this.#connections = connections;
+    this.#clock = clock;
   }
 
   metadata(): Metadata {
     return this.#metadata;
   }
 
-  /**
-   * Fetches a new token, first from `preferredMember` on `connection` if given. Concurrent calls with the same preference
-   * share a request.
-   */
-  refresh(preferredMember?: string, connection?: Connection): Promise<void> {
-    const key = connection ?? preferredMember;
+  /** Concurrent calls share a request. */
+  refresh(connection?: ManagedConnection, endpoint?: string): Promise<void> {
     const login =
-      this.#logins.get(key) ?? this.#fetch(preferredMember, connection).finally(() => this.#logins.delete(key));
-    this.#logins.set(key, login);
+      this.#logins.get(endpoint) ?? this.#obtain(connection, endpoint).finally(() => this.#logins.delete(endpoint));
+    this.#logins.set(endpoint, login);
     return login;
   }
 
   /** Like `refresh`, but also resolves as soon as a concurrent `login` call succeeds at another member. */
-  login(preferredMember: string | undefined): Promise<void> {
+  login(endpoint: string | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiters.add(resolve);
-      void this.refresh(preferredMember)
+      void this.refresh(undefined, endpoint)
         .then(() => this.#waiters.forEach((wake) => wake()), reject)
         .finally(() => this.#waiters.delete(resolve));
     });
@@ -77,46 +82,85 @@ export class Authenticator implements Tokens {
     return typeof user === 'string' && typeof password === 'string';
   }
 
-  /** Logs in at `preferredMember`, and at other members if it cannot issue a token, for example without a leader. */
-  async #fetch(preferredMember: string | undefined, connection: Connection | undefined): Promise<void> {
+  /**
+   * Logs in, and also on further connections while no request is known to have reached a live member. A live member may
+   * only be busy with password checks, and further logins would add to them.
+   */
+  async #obtain(preferred: ManagedConnection | undefined, endpoint: string | undefined): Promise<void> {
+    const connections = this.#connections;
+    const done = createDeferred<string | undefined>();
+    const startedAt = this.#clock.now();
+    const tried = new Set<ManagedConnection>();
+    const timer = new PatientTimer(this.#clock, () => {
+      for (const connection of this.#requests.keys()) tried.add(connection);
+      const attempts = [...tried].map((connection) => ({ connection, state: 'opening' as const }));
+      const isLive = [...this.#requests.keys()].some((connection) => connections.isLive(connection));
+      const next = isLive ? undefined : connections.take({ attempts, startedAt, waitingSince: startedAt });
+      timer.set(this.#clock.now() + (next === undefined ? HEARTBEAT_MS : PATIENCE_MS));
+      // Only `#fetch` reports errors.
+      if (next !== undefined)
+        void this.#request(next, true).then((one) => typeof one === 'string' && done.resolve(one));
+    });
+    if (endpoint === undefined) timer.set(startedAt + PATIENCE_MS);
+    this.#fetch(preferred, endpoint).then(done.resolve, done.reject);
+    const token = await done.promise.finally(() => timer.stop());
+    if (token !== undefined) this.#metadata = { token };
+    if (this.#logins.size === 1) for (const cancel of this.#cancels) cancel();
+  }
+
+  /** Logs in on `given` or at `endpoint`, and at other members if that cannot issue a token, as without a leader. */
+  async #fetch(given: ManagedConnection | undefined, endpoint: string | undefined): Promise<string | undefined> {
+    const preferred = endpoint === undefined ? given : this.#connections.to(endpoint);
+    const before = this.#metadata;
+    const { rotation } = this.#connections;
     for (let attempt = 1; ; attempt += 1) {
-      const isPreferred = attempt === 1 && preferredMember !== undefined;
-      const member = isPreferred ? preferredMember : this.#rotation.current;
+      const isPreferred = attempt === 1 && preferred !== undefined;
+      const connection = isPreferred ? preferred : this.#connections.to(rotation.current);
+      const member = connection.address;
       // The preferred member may belong to another cluster, as the `endpoint` of an admin call.
-      const unguarded = isPreferred ? (connection ?? this.#connectionTo(member).pooled) : undefined;
-      const result = await this.#authenticate(unguarded ?? this.#connectionTo(member));
-      if (typeof result === 'string') {
-        this.#metadata = { token: result };
-        return;
-      }
-      // The caller needs the token for a call to `preferredMember`, so fail at once if that member is unreachable.
-      if (isPreferred && result.code === 'UNAVAILABLE')
+      const result = await this.#request(connection, !isPreferred);
+      if (typeof result === 'string') return result;
+      if (endpoint === undefined && this.#metadata !== before) return undefined;
+      // The caller needs the token for a call to `endpoint`, so fail at once if that member is unreachable.
+      if (isPreferred && endpoint !== undefined && result.code === 'UNAVAILABLE')
         throw new QuorateError(result.code, { outcome: 'notApplied', detail: result.detail, member });
       if (isPreferred && result.shouldFailOver) continue;
-      if (result.shouldFailOver) this.#rotation.failed(member, result.detail);
+      if (result.shouldFailOver) rotation.failed(member, result.detail);
       // Authentication is disabled, so no token is needed.
-      if (result.code === 'AUTH_NOT_ENABLED') return;
+      if (result.code === 'AUTH_NOT_ENABLED') return undefined;
       if (!result.shouldFailOver && !this.#isComplete) {
         // The member reports missing credentials as a wrong password. Report the real cause instead.
         throw new QuorateError('INVALID_ARGUMENT', { detail: 'auth.user and auth.password must be strings', member });
       }
       if (!result.retryable || attempt >= ATTEMPTS_MAX) {
-        const detail = result.shouldFailOver ? this.#rotation.failureSummary : result.detail;
+        const detail = result.shouldFailOver ? rotation.failureSummary : result.detail;
         throw new QuorateError(result.code, { outcome: 'notApplied', detail, member });
       }
     }
+  }
+
+  #request(connection: ManagedConnection, isGuarded: boolean): Promise<string | Fault> {
+    const request =
+      this.#requests.get(connection) ??
+      this.#authenticate(isGuarded ? this.#connections.guarded(connection) : connection).finally(() =>
+        this.#requests.delete(connection),
+      );
+    this.#requests.set(connection, request);
+    return request;
   }
 
   #authenticate(connection: Connection, login: Login = this.#credentials): Promise<string | Fault> {
     const { fallback } = login;
     return new Promise((resolve) => {
       const body = encodeLogin(login);
-      connection.unary(AUTHENTICATE, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
+      const cancel = connection.unary(AUTHENTICATE, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
+        this.#cancels.delete(cancel);
         if (status.name === 'OK' && response !== undefined) return resolve(tokenIn(response));
         const fault = classifyStatus(status);
         const isRejected = fault.code === 'AUTHENTICATION_FAILED' || fault.code === 'NO_PASSWORD_USER';
         resolve(isRejected && fallback !== undefined ? this.#authenticate(connection, fallback) : fault);
       });
+      this.#cancels.add(cancel);
     });
   }
 }

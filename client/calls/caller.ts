@@ -1,7 +1,7 @@
 import type { MemberRotation } from '../core/member-rotation.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
-import type { MemberConnection } from '../transport/transport.js';
+import type { Connection } from '../transport/transport.js';
 import type { CallOptions } from './call-options.js';
 import type { History } from './history.js';
 import type { Request } from '../wire/request.js';
@@ -41,7 +41,7 @@ export interface ClientCaller extends Caller {
 /** The parts of a client that both kinds of Caller use. */
 export interface CallerOptions {
   readonly rotation: MemberRotation;
-  readonly connectionTo: (address: string) => MemberConnection;
+  readonly connectionTo: (address: string) => Connection;
   readonly tokens: Tokens;
   readonly namespaceLength: number;
   readonly timeoutMs: number;

@@ -3,6 +3,7 @@ import type { Random } from '../lib/random.js';
 
 export const BACKOFF_BASE_MS = 50;
 export const BACKOFF_CAP_MS = 1_000;
+const OPTIONAL_PAUSE_MS_MAX = 60_000;
 
 /** Returns a random delay of up to 50 ms after failed attempt 1. The limit doubles per attempt, up to 1 s. */
 export function backoffMs(attempt: number, random: Random): number {
@@ -24,9 +25,9 @@ export class ReconnectBackoff {
     return this.#failures;
   }
 
-  /** Counts a failure, and returns the delay before the next attempt, which is 0 with `isImmediate`. */
-  failed(isImmediate = false): number {
-    const pauseMs = this.#failures === 0 || isImmediate ? 0 : backoffMs(this.#failures, this.#random);
+  /** Counts a failure, and returns the delay before the next attempt. */
+  failed(): number {
+    const pauseMs = this.#failures === 0 ? 0 : backoffMs(this.#failures, this.#random);
     this.#failures += 1;
     return pauseMs;
   }
@@ -34,4 +35,14 @@ export class ReconnectBackoff {
   reset(): void {
     this.#failures = 0;
   }
+}
+
+/** Shortens a backoff for a deadline, but at most tenfold, because many clients may have that deadline at once. */
+export function shortened(pauseMs: number, delayMsMax = Infinity): number {
+  return Math.max(pauseMs / 10, Math.min(pauseMs, delayMsMax));
+}
+
+/** Returns the delay after `failures` attempts to open a stream that is only an optimization. */
+export function optionalPauseMs(failures: number): number {
+  return Math.min(OPTIONAL_PAUSE_MS_MAX, BACKOFF_CAP_MS * 2 ** (failures - 1));
 }

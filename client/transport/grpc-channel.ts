@@ -20,19 +20,15 @@ import { isDialFailure } from './connect-failure.js';
 import { callStatus } from './grpc-status.js';
 import { ObservedCredentials } from './observed-credentials.js';
 import { openTunnel } from './proxy-tunnel.js';
-import type { CallStatus } from './transport.js';
+import type { CallStatus, Connection } from './transport.js';
 
 /**
- * The timeout for DNS resolution. It outlasts the system resolver, which waits 5 s for each of up to three servers and
- * whose lookups cannot be canceled.
+ * The timeout for DNS resolution, and for the TLS and HTTP/2 handshakes. A new attempt would not speed up either: the
+ * system resolver waits 5 s for each of up to three servers, and a busy member takes handshakes in order.
  */
-export const RESOLVE_TIMEOUT_MS = 20_000;
+export const QUEUE_TIMEOUT_MS = 20_000;
 /** The timeout for opening the TCP connection, including the tunnel through a proxy. */
 export const DIAL_TIMEOUT_MS = 3_000;
-/** The timeout for the TLS and HTTP/2 handshakes. It grows after each consecutive timeout, for overloaded members. */
-export const HANDSHAKE_TIMEOUT_MS = 3_000;
-const HANDSHAKE_TIMEOUT_STEP_MS = 1_000;
-export const HANDSHAKE_TIMEOUT_MS_MAX = 10_000;
 /** How long an established connection may take to send its last frames after `close`. */
 const LINGER_MS = 1_000;
 /** A channel is replaced after this many connection attempts, because its AbortSignal can retain their sockets. */
@@ -49,14 +45,8 @@ export interface ChannelSettings {
   readonly clock: Clock;
 }
 
-/** The state that all channels to one address share. */
-export class DialHistory {
-  handshakeTimeoutMs: number = HANDSHAKE_TIMEOUT_MS;
-  /** Each channel starts at the next IP address of the name, because the previous one may be that of a bad member. */
-  channels = 0;
-}
-
-type Phase = 'name resolution' | 'TCP connection' | 'handshake';
+const PHASES = { 'name resolution': 'resolving', 'TCP connection': 'connecting', handshake: 'handshaking' } as const;
+type Phase = keyof typeof PHASES;
 
 export class GrpcChannel {
   readonly client: Client;
@@ -65,28 +55,25 @@ export class GrpcChannel {
   #socket: Socket | undefined;
   /** The phase and deadline timer of the connection attempt in progress, if any. */
   #attempt: { readonly phase: Phase; readonly timer: Timer } | undefined;
-  readonly #history: DialHistory;
   #dials = 0;
   #closeReason: string | undefined;
 
-  /** The caller must start a call immediately, which triggers the first connection attempt. */
-  constructor(settings: ChannelSettings, history: DialHistory) {
+  /** The caller must start a call immediately, which dials the name's IP addresses from the index `offset`. */
+  constructor(settings: ChannelSettings, offset: number) {
     const { address, proxy } = settings;
     this.#settings = settings;
-    this.#history = history;
     const dialed = proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`;
     const path = socketPathOf(address);
     const { target, options } =
       path === undefined
-        ? abortableTarget(dialed, this.#sockets.signal, history.channels)
+        ? abortableTarget(dialed, this.#sockets.signal, offset)
         : { target: `unix:${path}`, options: {} };
-    history.channels += 1;
     const credentials = new ObservedCredentials(settings.credentials, {
       onDial: () => this.#onDial(),
       onSocket: (socket) => this.#onSocket(socket),
     });
     this.client = new Client(target, credentials, { ...settings.options, ...options });
-    this.#enter('name resolution', RESOLVE_TIMEOUT_MS);
+    this.#enter('name resolution', QUEUE_TIMEOUT_MS);
     this.#followState();
   }
 
@@ -95,8 +82,16 @@ export class GrpcChannel {
     return this.#closeReason;
   }
 
-  get isResolving(): boolean {
-    return this.#attempt?.phase === 'name resolution';
+  get phase(): Connection['phase'] {
+    const state = this.#state;
+    if (state === connectivityState.READY) return 'established';
+    if (
+      this.#attempt === undefined ||
+      state === connectivityState.TRANSIENT_FAILURE ||
+      state === connectivityState.SHUTDOWN
+    )
+      return 'closed';
+    return PHASES[this.#attempt.phase];
   }
 
   /** Bytes received on the latest socket. This includes partial messages, which grpc-js does not report. */
@@ -138,7 +133,6 @@ export class GrpcChannel {
       this.#attempt?.timer.cancel();
       this.#attempt = undefined;
     }
-    if (state === connectivityState.READY) this.#history.handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS;
     if (state === connectivityState.SHUTDOWN) return;
     this.client.getChannel().watchConnectivityState(state, Infinity, () => this.#followState());
   }
@@ -164,7 +158,7 @@ export class GrpcChannel {
     }
     if (this.#attempt === undefined) return;
     this.#socket = socket;
-    if (this.#attempt.phase !== 'handshake') this.#enter('handshake', this.#history.handshakeTimeoutMs);
+    if (this.#attempt.phase !== 'handshake') this.#enter('handshake', QUEUE_TIMEOUT_MS);
   }
 
   #enter(phase: Phase, timeoutMs: number): void {
@@ -172,10 +166,6 @@ export class GrpcChannel {
     if (state === connectivityState.READY || state === connectivityState.SHUTDOWN) return;
     this.#attempt?.timer.cancel();
     const timer = this.#settings.clock.setTimer(() => {
-      const isSlowHandshake = phase === 'handshake' && this.#socket?.destroyed === false;
-      this.#history.handshakeTimeoutMs = isSlowHandshake
-        ? Math.min(HANDSHAKE_TIMEOUT_MS_MAX, timeoutMs + HANDSHAKE_TIMEOUT_STEP_MS)
-        : HANDSHAKE_TIMEOUT_MS;
       this.#closeReason = `no answer within ${timeoutMs} ms (${phase})`;
       this.close();
     }, timeoutMs);

@@ -3,7 +3,7 @@
  * the client knows for certain, without parsing error texts, when a request was never sent.
  */
 import { type ClientDuplexStream, connectivityState, Metadata as GrpcMetadata, type StatusObject } from '@grpc/grpc-js';
-import { type ChannelSettings, DialHistory, GrpcChannel } from './grpc-channel.js';
+import { type ChannelSettings, DIAL_TIMEOUT_MS, GrpcChannel } from './grpc-channel.js';
 import type { CallStatus, Connection, Metadata, Stream, StreamHandler, UnaryDone, UnaryOptions } from './transport.js';
 
 const identity = (bytes: Uint8Array): Buffer =>
@@ -19,14 +19,14 @@ const GIVEN_UP: CallStatus = { name: 'CANCELLED', text: 'given up', wasSent: tru
 
 export class GrpcConnection implements Connection {
   readonly #settings: ChannelSettings;
-  readonly #history: DialHistory;
+  readonly #nextOffset: () => number;
   readonly #calls = new OpenCalls();
   /** The current channel, created by the first call. */
   #channel: GrpcChannel | undefined;
   #isClosed = false;
 
-  constructor(settings: ChannelSettings, history = new DialHistory()) {
-    this.#history = history;
+  constructor(settings: ChannelSettings, nextOffset = (): number => 0) {
+    this.#nextOffset = nextOffset;
     this.#settings = settings;
   }
 
@@ -35,7 +35,11 @@ export class GrpcConnection implements Connection {
   }
 
   get isResolving(): boolean {
-    return this.#channel?.isResolving === true;
+    return this.phase === 'resolving';
+  }
+
+  get phase(): Connection['phase'] {
+    return this.#channel?.phase ?? 'connecting';
   }
 
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
@@ -87,7 +91,7 @@ export class GrpcConnection implements Connection {
   #usableChannel(): GrpcChannel {
     this.#channel?.closeIfSpent();
     if (this.#channel === undefined || this.#channel.closeReason !== undefined) {
-      this.#channel = new GrpcChannel(this.#settings, this.#history);
+      this.#channel = new GrpcChannel(this.#settings, this.#nextOffset());
     }
     return this.#channel;
   }
@@ -120,6 +124,7 @@ export class GrpcConnection implements Connection {
   /** Calls back asynchronously: with undefined once the channel is ready, or with the status of the failure. */
   #whenReady(deadline: number, callback: (failure: CallStatus | undefined) => void): void {
     let channel: GrpcChannel | undefined;
+    let waitUntil = deadline;
     const check = (isLate: boolean): void => {
       if (this.#isClosed) return callback(notSent('UNAVAILABLE', 'the connection is closed'));
       channel ??= this.#usableChannel();
@@ -127,8 +132,12 @@ export class GrpcConnection implements Connection {
       const state = channel.client.getChannel().getConnectivityState(true);
       if (state === connectivityState.READY) return callback(undefined);
       if (state === connectivityState.TRANSIENT_FAILURE) return this.#explainFailure(channel, deadline, callback);
-      if (isLate) return callback(notSent('DEADLINE_EXCEEDED', 'no connection in time'));
-      channel.client.getChannel().watchConnectivityState(state, deadline, (error) => check(error !== undefined));
+      if (isLate && waitUntil === deadline) return callback(notSent('DEADLINE_EXCEEDED', 'no connection in time'));
+      // The handshake continues, but the call may try another member.
+      if (isLate && channel.phase === 'handshaking')
+        return callback(notSent('UNAVAILABLE', `no answer within ${DIAL_TIMEOUT_MS} ms (handshake)`));
+      waitUntil = Math.min(deadline, Date.now() + DIAL_TIMEOUT_MS);
+      channel.client.getChannel().watchConnectivityState(state, waitUntil, (error) => check(error !== undefined));
     };
     queueMicrotask(() => check(false));
   }

@@ -2,7 +2,7 @@ import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
 import { authorityOf, socketPathOf } from '../lib/address.js';
 import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
-import { DialHistory } from './grpc-channel.js';
+import { QUEUE_TIMEOUT_MS } from './grpc-channel.js';
 import { GrpcConnection } from './grpc-connection.js';
 import { TlsCredentials, TlsMaterial, type TlsOptions } from './tls-credentials.js';
 import type { Connection, Transport } from './transport.js';
@@ -37,7 +37,8 @@ const CHANNEL_OPTIONS: ChannelOptions = {
 export class GrpcTransport implements Transport {
   readonly #tls: TlsMaterial | undefined;
   readonly #proxy: URL | undefined;
-  readonly #histories = new Map<string, DialHistory>();
+  /** Each channel starts at the next IP address of its name, because the previous one may be that of a bad member. */
+  readonly #offsets = new Map<string, number>();
 
   /**
    * Creates a transport. It opens no connection until a call is made.
@@ -51,14 +52,21 @@ export class GrpcTransport implements Transport {
     this.#tls = tls && new TlsMaterial(tls, logger);
   }
 
-  connect(address: string): Connection {
+  connect(address: string, hints?: { readonly expectsHeartbeats?: boolean }): Connection {
     const authority = authorityOf(address);
     const proxy = socketPathOf(address) === undefined ? this.#proxy : undefined;
     const credentials =
       this.#tls === undefined ? ChannelCredentials.createInsecure() : new TlsCredentials(this.#tls, authority);
-    const options = { ...CHANNEL_OPTIONS, 'grpc.default_authority': this.#tls?.tls.serverName ?? authority };
-    const history = this.#histories.get(address) ?? new DialHistory();
-    this.#histories.set(address, history);
-    return new GrpcConnection({ address, proxy, credentials, options, clock: systemClock }, history);
+    const options: ChannelOptions = {
+      ...CHANNEL_OPTIONS,
+      'grpc.default_authority': this.#tls?.tls.serverName ?? authority,
+    };
+    // grpc-js also closes a connection if this process was too busy to read the response to a ping.
+    if (hints?.expectsHeartbeats === true) options['grpc.keepalive_timeout_ms'] = QUEUE_TIMEOUT_MS;
+    return new GrpcConnection({ address, proxy, credentials, options, clock: systemClock }, () => {
+      const offset = this.#offsets.get(address) ?? 0;
+      this.#offsets.set(address, offset + 1);
+      return offset;
+    });
   }
 }

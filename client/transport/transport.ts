@@ -81,6 +81,12 @@ export interface Connection {
   /** True while the connection waits for DNS. The client then opens no further connection to its address. */
   readonly isResolving?: boolean;
   /**
+   * The progress of the connection. `handshaking` means that the TCP connection is open: the client then waits for the
+   * transport's own timeout, and dials less often. A `closed` connection has failed, and a call would dial again.
+   * Default: `connecting` until a member has responded.
+   */
+  readonly phase?: 'resolving' | 'connecting' | 'handshaking' | 'established' | 'closed' | undefined;
+  /**
    * Starts a unary call to `method`, such as `/etcdserverpb.KV/Range`.
    * @returns An idempotent function that cancels the call. `done` then receives `CANCELLED`.
    */
@@ -91,26 +97,13 @@ export interface Connection {
   close(): void;
 }
 
-/** A Connection that may belong to the client's pool, directly or through a wrapper. Transports do not implement it. */
-export interface MemberConnection extends Connection {
-  readonly pooled?: PooledConnection | undefined;
-}
-
-export interface PooledConnection extends MemberConnection {
-  /** The part of `bytesReceived` that complete messages account for, at most. */
-  readonly deliveredBytes: number;
-  /** Gives later calls a new connection, and closes this one after its last call. Idempotent. */
-  retire(): void;
-  /** Keeps the connection open between the calls of `work`, even if it is retired. */
-  keepOpenFor(work: Promise<unknown>): void;
-  /** Makes this connection the current one of its address, because it leads to a member that is serving. */
-  prefer(): void;
-}
-
 /** Creates connections to members. Implement it to replace gRPC, for example in tests. */
 export interface Transport {
   /** True if the transport can reach only one cluster, as in a simulation. The client then does not probe endpoints. */
   readonly isSingleCluster?: boolean;
-  /** Returns a new connection to `address` (`host:port`) without doing I/O. Connections do not block each other. */
-  connect(address: string): Connection;
+  /**
+   * Returns a new connection to `address` (`host:port`) without doing I/O. Connections do not block each other. With
+   * `expectsHeartbeats`, the client detects a dead member itself, so the transport's own checks can be lenient.
+   */
+  connect(address: string, options?: { readonly expectsHeartbeats?: boolean }): Connection;
 }

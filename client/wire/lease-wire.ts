@@ -17,6 +17,8 @@ import type { Namespace } from './key-range.js';
 import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
 
+export const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
+
 const EMPTY = Buffer.alloc(0);
 
 export interface Granted extends Renewed {

@@ -119,6 +119,8 @@ describe('a client from createClient', () => {
   ])('starts every recipe when the cluster appears after a long time, %s', async (_, options) => {
     await addWork();
     if ('auth' in options) await enableAuth().then(addAlice);
+    // A follower authorizes a watch from its local state, so it must have applied the role.
+    await cluster.advance(500);
     stopCluster();
     const client = create(options);
     const { started, failed } = startRecipes(client);

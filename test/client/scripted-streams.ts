@@ -1,4 +1,8 @@
 /** A fake stream on which the test plays the member: it inspects the sent messages and supplies the responses. */
+import { ConnectionManager } from '../../client/calls/failover/connection-manager.js';
+import { MemberRotation } from '../../client/core/member-rotation.js';
+import type { Clock } from '../../client/lib/clock.js';
+import type { Random } from '../../client/lib/random.js';
 import type { CallStatus, Connection, Metadata, Stream, StreamHandler } from '../../client/transport/transport.js';
 
 export class ScriptedStream implements Stream {
@@ -52,6 +56,21 @@ export class ScriptedMembers {
     const last = this.streams.at(-1);
     if (last === undefined) throw new Error('nobody has opened a stream');
     return last;
+  }
+
+  /** Returns a manager that starts at the first address. By default, its backoff is always the longest. */
+  manager(
+    clock: Clock,
+    addresses: readonly string[] = ['a:1', 'b:1'],
+    random: Random = { below: (bound) => bound - 1 },
+  ) {
+    const transport = { connect: (address: string) => this.connectionTo(address) };
+    return new ConnectionManager({
+      transport,
+      rotation: new MemberRotation(addresses, { below: () => 0 }),
+      clock,
+      random,
+    });
   }
 
   connectionTo(member: string): Connection {

@@ -1,42 +1,33 @@
 /**
- * Keeps a long-lived stream on a member that is serving. While no link is serving, it opens further links on new
- * connections. The current link stays in use until a better one is ready, so a false suspicion costs only a connection.
+ * Keeps a long-lived stream on a member that is serving. While no link is serving, it opens further links on the
+ * connections that the ConnectionManager chooses. The current link stays in use until a better one is ready.
  */
-import { BACKOFF_CAP_MS, ReconnectBackoff } from '../../core/backoff.js';
+import { ReconnectBackoff, shortened } from '../../core/backoff.js';
+import { type LinkState, PATIENCE_MS, type Search } from '../../core/connection-policy.js';
 import type { QuorateError } from '../../core/quorate-error.js';
-import { QUICK_DIALS, SearchPace } from '../../core/search-pace.js';
-import type { Timer } from '../../lib/clock.js';
-import type { MemberConnection, Metadata } from '../../transport/transport.js';
+import type { Metadata } from '../../transport/transport.js';
 import type { CallerOptions, ClientState } from '../caller.js';
+import type { ConnectionManager, Seeker } from './connection-manager.js';
 import { codeOfEnd, describeEnd, type LinkEnd } from './link-end.js';
-import { Link, type LinkReader, type LinkState, OPEN_TIMEOUT_MS } from './link.js';
-import { PatientTimer } from './patient-timer.js';
+import { Link, type LinkReader } from './link.js';
+import type { ManagedConnection } from './managed-connection.js';
 
 /** The most links that are open beside the current one. */
 const CANDIDATES_MAX = 4;
-const LOGINS_MAX = 3;
-/** The timeout for a first message doubles up to this limit when it has passed on every address. */
-const OPEN_TIMEOUT_MS_MAX = 24_000;
-/** A link that fails within this time was refused, as opposed to unanswered. */
-const QUICK_FAILURE_MS = 500;
-/** The pause between the attempts on a refusing endpoint while other links wait. It is the mean of the longest backoff. */
-const REFUSED_RETRY_MS = BACKOFF_CAP_MS / 2;
-/** After QUICK_DIALS refusals in a row, the connection is replaced once per this many refusals. */
-const REFUSALS_PER_CONNECTION = 8;
 /** The errors with which a member ends a stream that has waited for a leader. */
 const ELECTION_CODES: ReadonlySet<string> = new Set(['NO_LEADER', 'TIMEOUT']);
 
 /** A link replaces one of a lower rank, provided that its member has a leader. */
 const RANKS: Readonly<Record<LinkState, number>> = {
-  serving: 4,
+  serving: 5,
+  congested: 4,
   overdue: 3,
   lagging: 3,
   opening: 2,
   leaderless: 1,
   silent: 0,
 };
-const PROBLEMS: Readonly<Record<LinkState, string | undefined>> = {
-  serving: undefined,
+const PROBLEMS: { readonly [State in LinkState]?: string } = {
   overdue: 'the member is not making progress',
   lagging: 'the member does not apply entries in time',
   opening: 'no answer',
@@ -44,23 +35,8 @@ const PROBLEMS: Readonly<Record<LinkState, string | undefined>> = {
   silent: 'the member stopped responding',
 };
 
-/** Chooses the addresses of a Failover. See MemberRotation. */
-export interface Rotation {
-  readonly current: string;
-  readonly addresses: readonly string[];
-  readonly isInterleaved?: boolean;
-  readonly refusingEndpoint?: string | undefined;
-  failed(address: string, reason?: string, isQuick?: boolean): void;
-  select(address: string): void;
-}
-
-export interface FailoverOptions extends Pick<CallerOptions, 'connectionTo' | 'tokens' | 'clock' | 'random'> {
-  readonly rotation: Rotation;
-  /**
-   * Returns a connection of another pool. A search starts on it if it is established, because a member that all clients
-   * dial at once is slow to accept them.
-   */
-  readonly borrowConnectionTo?: CallerOptions['connectionTo'];
+export interface FailoverOptions extends Pick<CallerOptions, 'tokens' | 'clock' | 'random'> {
+  readonly connections: ConnectionManager;
 }
 
 export interface LinkOwner extends LinkReader {
@@ -70,6 +46,8 @@ export interface LinkOwner extends LinkReader {
 export interface FailoverHooks<Owner> {
   readonly method: string;
   readonly metadata?: Metadata | undefined;
+  readonly priority?: Seeker['priority'];
+  readonly rank?: Search<ManagedConnection>['rank'];
   /** Creates the reader of a new link. */
   create(link: Link): Owner;
   /** Called when a new link is among `all`. */
@@ -86,42 +64,30 @@ export interface FailoverHooks<Owner> {
   delayMsMax?(hasLinks: boolean): number;
 }
 
-interface OpenOptions {
-  readonly isWanted?: boolean;
-  /** Whether the link repeats an earlier attempt. Such a link does not postpone the next step of the search. */
-  readonly isRetry?: boolean;
-  /** An established connection to use instead of the pool's current one. */
-  readonly connection?: MemberConnection | undefined;
-}
-
-export class Failover<Owner extends LinkOwner> {
+export class Failover<Owner extends LinkOwner> implements Seeker {
+  readonly priority: Seeker['priority'];
   readonly #options: FailoverOptions;
   readonly #hooks: FailoverHooks<Owner>;
   readonly #backoff: ReconnectBackoff;
-  readonly #pace: SearchPace;
-  readonly #searchTimer: PatientTimer;
-  /** The addresses that the current round of the search has dialed. */
-  readonly #dialed = new Set<string>();
-  #reconnectTimer: Timer | undefined;
-  #retryTimer: Timer | undefined;
   /** The open links, oldest first. */
   #all: readonly Owner[] = [];
   #current: Owner | undefined;
   /** The link that `moveTo` has opened. */
   #wanted: Owner | undefined;
-  /** When the search began or last opened a link. Undefined while a link is serving. */
-  #waitingSince: number | undefined;
+  /** When the search started. Undefined while a link is serving. */
+  #startedAt: number | undefined;
+  #refusals: Search<ManagedConnection>['refusals'];
+  /** The search pauses during a login, because every further link would be rejected too. */
+  #isLoggingIn = false;
   #openTimeouts = 0;
-  #refusals = 0;
-  #logins = 0;
+  #hadHeartbeats = false;
   #isRunning = false;
 
   constructor(options: FailoverOptions, hooks: FailoverHooks<Owner>) {
+    this.priority = hooks.priority ?? 'normal';
     this.#options = options;
     this.#hooks = hooks;
     this.#backoff = new ReconnectBackoff(options.random);
-    this.#pace = new SearchPace(options.random);
-    this.#searchTimer = new PatientTimer(options.clock, () => this.#search());
   }
 
   get current(): Owner | undefined {
@@ -133,7 +99,7 @@ export class Failover<Owner extends LinkOwner> {
   }
 
   get state(): Extract<ClientState, 'connected' | 'leaderless' | 'reconnecting'> {
-    if (this.#current !== undefined && isServing(this.#current)) return 'connected';
+    if (this.#current !== undefined && this.#isServing(this.#current)) return 'connected';
     return this.#current?.link.state === 'leaderless' ? 'leaderless' : 'reconnecting';
   }
 
@@ -141,7 +107,9 @@ export class Failover<Owner extends LinkOwner> {
   start(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#open();
+    const connection = this.#options.connections.take(this.search());
+    if (connection === undefined) this.#update();
+    else this.open(connection);
   }
 
   /** Closes all links except `spared`, without calling a hook. `start` begins again. */
@@ -149,61 +117,74 @@ export class Failover<Owner extends LinkOwner> {
     const all = this.#all;
     this.#isRunning = false;
     this.#all = [];
-    [this.#current, this.#wanted, this.#waitingSince] = [undefined, undefined, undefined];
-    this.#searchTimer.stop();
-    this.#cancelReconnect();
-    this.#retryTimer?.cancel();
-    this.#retryTimer = undefined;
+    this.#current = this.#wanted = this.#startedAt = this.#refusals = undefined;
     for (const owner of all) if (owner !== spared) owner.link.close();
+    this.#options.connections.update(this);
   }
 
-  /** Closes all links, and opens a new one after the backoff. */
-  restart(): void {
+  /** Closes all links, and opens a new one on the connection of `link`. */
+  restart({ connection }: Link): void {
+    const release = connection.hold();
     this.stop();
     this.#isRunning = true;
-    this.#reconnect();
+    this.open(connection);
+    release();
   }
 
   /** Moves to `member` once a link to it is ready and serving, even from a serving link. Cancels an earlier move. */
   moveTo(member: string): void {
     if (this.#wanted?.link.member === member) return;
     this.#remove(this.#wanted);
-    if (member !== this.#current?.link.member) this.#open(member, { isWanted: true });
+    if (member !== this.#current?.link.member) this.open(this.#options.connections.to(member), 'move');
   }
 
   /** Records a successful request, so that the next failure reconnects immediately. */
-  resetBackoff(): void {
+  resetBackoff(link = this.#current?.link): void {
     this.#backoff.reset();
-    this.#refusals = 0;
+    this.#refusals = undefined;
+    if (link !== undefined) this.#options.connections.succeeded(link.connection);
   }
 
-  #open(
-    member = this.#options.rotation.current,
-    { isWanted = false, isRetry = false, connection }: OpenOptions = {},
-  ): void {
-    const { rotation, connectionTo, tokens, clock } = this.#options;
+  search(): Search<ManagedConnection> | undefined {
+    if (!this.#isRunning || this.#isLoggingIn || this.#all.some((owner) => this.#isServing(owner)))
+      return (this.#startedAt = undefined);
+    const attempts = this.#all.map(({ link }) => link);
+    this.#startedAt ??= this.#options.clock.now();
+    return {
+      attempts,
+      startedAt: this.#startedAt,
+      waitingSince: Math.max(this.#startedAt, ...attempts.map((link) => link.progressAt)),
+      hadHeartbeats: this.#hadHeartbeats,
+      delayMsMax: this.#hooks.delayMsMax?.(attempts.length > 0),
+      refusals: this.#refusals,
+      rank: this.#hooks.rank ?? (() => 0),
+    };
+  }
+
+  open(connection: ManagedConnection, purpose?: 'move' | 'repeat'): void {
+    const { connections, tokens, clock } = this.#options;
     const { method, metadata } = this.#hooks;
-    this.#cancelReconnect();
-    this.#makeRoom();
-    this.#dialed.add(member);
     const openedAt = clock.now();
     const credentials = tokens.metadata();
-    const rounds = Math.floor(this.#openTimeouts / rotation.addresses.length);
     const link = new Link({
-      member,
       method,
       clock,
-      connection: connection ?? connectionTo(member),
+      connections,
+      connection,
       metadata: { ...credentials, ...metadata },
-      openTimeoutMs: Math.min(OPEN_TIMEOUT_MS_MAX, OPEN_TIMEOUT_MS * 2 ** rounds),
+      isRepeat: purpose === 'repeat',
+      timeoutRounds: Math.floor(this.#openTimeouts / connections.rotation.configured.length),
+      // A candidate on etcd sends nothing, so it can replace only a link that has failed.
+      hasAlternative: () =>
+        this.#all.some(({ link }) => link.state === 'opening' && link.connection.phase === 'established'),
       onChange: () => this.#update(),
-      onEnd: (end) => this.#onEnd(owner, end, clock.now() - openedAt < QUICK_FAILURE_MS, credentials['token']),
+      onEnd: (end) => this.#onEnd(owner, end, openedAt, credentials['token']),
     });
     const owner = this.#hooks.create(link);
     link.reader = owner;
+    this.#makeRoom();
     this.#all = [...this.#all, owner];
-    if (isWanted) this.#wanted = owner;
-    if (this.#waitingSince !== undefined && !isRetry) this.#waitingSince = openedAt;
+    if (purpose === 'move') this.#wanted = owner;
     this.#hooks.onOpened?.(owner);
     this.#update();
   }
@@ -217,69 +198,80 @@ export class Failover<Owner extends LinkOwner> {
     if (candidates.length < CANDIDATES_MAX) return;
     const [oldest, next] = candidates.filter(({ link }) => link.state === 'opening');
     const duplicate = candidates.find(({ link }) => this.#isDuplicate(link));
-    this.#remove(duplicate ?? next ?? candidates.find((owner) => owner !== oldest));
+    const evicted = duplicate ?? next ?? candidates.find((owner) => owner !== oldest);
+    // The other streams must leave the connection too, or this stream would join them again.
+    evicted?.link.connection.retire();
+    this.#remove(evicted);
   }
 
   #isDuplicate(link: Link): boolean {
-    const id = link.heartbeat?.memberId;
-    return id !== undefined && this.#all.some((other) => other.link !== link && other.link.heartbeat?.memberId === id);
+    return (
+      link.memberId !== undefined &&
+      this.#all.some((other) => other.link !== link && other.link.memberId === link.memberId)
+    );
   }
 
   #remove(owner: Owner | undefined): void {
     this.#all = this.#all.filter((other) => other !== owner);
     if (owner === this.#current) this.#current = undefined;
     if (owner === this.#wanted) this.#wanted = undefined;
-    owner?.link.close();
+    if (owner === undefined || owner.link.isClosed) return;
+    const { connection } = owner.link;
+    owner.link.close();
+    // A member spends nothing on a queued handshake whose client has gone.
+    if (connection.phase !== 'established' && !connection.hasLinks) connection.retire();
   }
 
-  #onEnd(owner: Owner, end: LinkEnd, isQuick: boolean, token: string | undefined): void {
+  #onEnd(owner: Owner, end: LinkEnd, openedAt: number, token: string | undefined): void {
     if (!this.#all.includes(owner)) return;
+    const { connections, clock } = this.#options;
     const { link } = owner;
+    const { connection } = link;
     const wasCurrent = owner === this.#current;
     const code = codeOfEnd(end);
+    const isLost =
+      connection.isRetired ||
+      code === 'STOPPED' ||
+      (end.kind === 'status' ? connection.isLostWith(end.status) : end.kind === 'left' && end.code === undefined);
     this.#remove(owner);
-    const { rotation } = this.#options;
-    // While other links are open, `#search` decides when to switch from a sole endpoint to the advertised addresses.
-    if (rotation.addresses.length > 1 || this.#all.length === 0)
-      rotation.failed(link.member, describeEnd(end), isQuick);
-    if (!isQuick && link.state === 'opening') this.#openTimeouts += 1;
+    if (isLost) connections.lost(connection, describeEnd(end));
+    else if (end.kind !== 'left') connections.rotation.refused(link.member, describeEnd(end));
+    if (end.kind === 'left' && link.state === 'opening') this.#openTimeouts += 1;
     this.#hooks.onEnd(owner, end, wasCurrent);
     if (!this.#isRunning) return;
-    if (code === 'INVALID_AUTH_TOKEN') this.#replaceToken(link, token);
-    else if (ELECTION_CODES.has(code) && !isQuick && link.state === 'leaderless') this.#awaitElection(link);
-    else if (code !== 'SESSION_EXPIRED' && code !== 'PERMISSION_DENIED') {
-      this.#refusals += 1;
-      if (!isQuick || this.#refusals <= QUICK_DIALS || this.#refusals % REFUSALS_PER_CONNECTION === 0)
-        link.connection.pooled?.retire();
-    }
+    const hasAwaitedLeader =
+      ELECTION_CODES.has(code) && link.state === 'leaderless' && clock.now() - openedAt >= PATIENCE_MS;
+    if (code === 'INVALID_AUTH_TOKEN') void this.#replaceToken(connection, token).finally(connection.hold());
+    // One link to each member without a leader reports the end of the election at once, despite the backoff.
+    else if (hasAwaitedLeader && !this.#isDuplicate(link) && this.search() !== undefined)
+      this.open(connection, 'repeat');
+    else if (hasAwaitedLeader && this.#isDuplicate(link)) connection.retire();
+    else if (!isLost) this.#refused(connection);
     this.#update();
   }
 
-  /** Keeps one link to each member without a leader, which reports the end of the election at once, despite the backoff. */
-  #awaitElection(link: Link): void {
-    if (!this.#isDuplicate(link) && !this.#all.some(isServing))
-      this.#open(link.member, { isRetry: true, connection: link.connection });
+  #refused(connection: ManagedConnection): void {
+    const others = this.#refusals?.connections.filter((one) => one !== connection && !one.isRetired) ?? [];
+    const pauseMs = shortened(this.#backoff.failed(), this.#hooks.delayMsMax?.(false));
+    this.#refusals = { connections: [...others, connection], retryAt: this.#options.clock.now() + pauseMs };
   }
 
-  /** Logs in on the connection that has rejected `token`, because any other may lead to the bad member. */
-  #replaceToken({ member, connection }: Link, token: string | undefined): void {
+  /** Logs in and opens a link on the connection that has rejected `token`, because any other may lead to a bad member. */
+  async #replaceToken(connection: ManagedConnection, token: string | undefined): Promise<void> {
     const { tokens } = this.#options;
-    if (tokens.metadata()['token'] !== token) return this.#reconnect(member);
-    if (this.#logins >= LOGINS_MAX) return;
-    this.#logins += 1;
-    tokens.refresh(member, connection.pooled).then(
-      () => {
-        this.#logins -= 1;
-        // A member that also rejects the new token is not tried a third time.
-        this.#reconnect(this.#backoff.failures === 0 ? member : undefined);
-      },
-      (error: QuorateError) => {
-        this.#logins -= 1;
-        // The search continues with the old token: authentication may have been disabled meanwhile.
-        if (this.#isRunning && this.#current === undefined) this.#hooks.onLoginFailed?.(error);
-        this.#update();
-      },
-    );
+    if (this.#isLoggingIn) return;
+    this.#isLoggingIn = true;
+    try {
+      if (tokens.metadata()['token'] === token) await tokens.refresh(connection);
+    } catch (error) {
+      // The search continues with the old token: authentication may have been disabled meanwhile.
+      if (this.#isRunning && this.#current === undefined) this.#hooks.onLoginFailed?.(error as QuorateError);
+    }
+    this.#isLoggingIn = false;
+    // If a member also rejects the new token, the other members get their turn.
+    if (this.#backoff.failures === 0 && !connection.isRetired && this.search() !== undefined) this.open(connection);
+    this.#refused(connection);
+    this.#update();
   }
 
   /** Switches to the best link, and starts or ends the search. */
@@ -288,19 +280,21 @@ export class Failover<Owner extends LinkOwner> {
     const next = this.#successor();
     if (next !== undefined) this.#switchTo(next);
     if (!this.#isRunning) return;
-    for (const { link } of this.#all) this.#pace.intervalMs = link.heartbeat?.intervalMs ?? this.#pace.intervalMs;
-    if (this.#current !== undefined && isServing(this.#current)) this.#settle(this.#current);
-    this.#schedule();
+    this.#hadHeartbeats ||= this.#all.some(({ link }) => link.heartbeat !== undefined);
+    if (this.state === 'connected') this.#settle();
+    this.#options.connections.update(this);
     this.#hooks.onChange?.();
   }
 
   #switchTo(next: Owner): void {
     const left = this.#current?.link;
     const reason = left && PROBLEMS[left.state];
+    if (left?.state === 'silent') left.connection.retire();
+    else if (left !== undefined && reason !== undefined) left.connection.isSuspect = true;
     this.#remove(this.#current);
     this.#current = next;
     this.#wanted = undefined;
-    this.#options.rotation.select(next.link.member);
+    this.#options.connections.update(this);
     this.#hooks.onSwitch?.(next, left && reason !== undefined ? { member: left.member, reason } : undefined);
   }
 
@@ -315,103 +309,15 @@ export class Failover<Owner extends LinkOwner> {
   }
 
   /** Ends a search, because the current link is serving. */
-  #settle(current: Owner): void {
+  #settle(): void {
     this.#openTimeouts = 0;
-    this.#dialed.clear();
-    this.#cancelReconnect();
-    if (this.#wanted === undefined) this.#options.rotation.select(current.link.member);
-    current.link.connection.pooled?.prefer();
-    for (const owner of this.#all) if (owner !== current && owner !== this.#wanted) this.#remove(owner);
+    for (const owner of this.#all) if (owner !== this.#current && owner !== this.#wanted) this.#remove(owner);
   }
 
-  #schedule(): void {
-    const now = this.#options.clock.now();
-    if (this.#all.some(isServing)) {
-      this.#waitingSince = undefined;
-      return this.#searchTimer.stop();
-    }
-    if (this.#waitingSince === undefined) this.#pace.begin(now);
-    this.#waitingSince ??= now;
-    if (this.#all.length === 0 && this.#logins === 0) return this.#reconnect();
-    this.#retryRefusingEndpoint();
-    const state = this.#current?.link.state ?? 'opening';
-    const isReported = state === 'leaderless' || state === 'lagging';
-    const isFirst = this.#pace.dials === 0 && state !== 'opening';
-    const delayMs = isFirst ? (isReported ? this.#pace.spreadMs : 0) : this.#pace.delayMs(this.#isOutage);
-    const dueAt = this.#waitingSince + Math.min(delayMs, this.#hooks.delayMsMax?.(true) ?? Infinity);
-    this.#searchTimer.set(dueAt, delayMs === 0 ? 0 : undefined);
+  /** A member without heartbeats that has received no request counts as serving, because it has nothing to respond to. */
+  #isServing(owner: Owner): boolean {
+    const { state, connection } = owner.link;
+    if (state !== 'opening') return state === 'serving';
+    return !owner.expectsReply() && !(this.#hadHeartbeats && connection.phase !== 'established');
   }
-
-  /**
-   * A stale advertised address is silent for seconds, and the search backs off meanwhile. A refusal costs the members
-   * nothing, so the sole endpoint is retried at a fixed pace while other links wait for a response.
-   */
-  #retryRefusingEndpoint(): void {
-    const { rotation, clock } = this.#options;
-    const member = rotation.refusingEndpoint;
-    if (member === undefined || this.#retryTimer !== undefined) return;
-    this.#retryTimer = clock.setTimer(() => {
-      this.#retryTimer = undefined;
-      const isWaiting = this.#all.length > 0 && this.#all.every(({ link }) => link.member !== member);
-      if (isWaiting && rotation.refusingEndpoint === member) this.#open(member, { isRetry: true });
-    }, REFUSED_RETRY_MS);
-  }
-
-  /** Whether the search has reached several members that respond without serving, or all of several addresses. */
-  get #isOutage(): boolean {
-    const links = this.#all.map(({ link }) => link);
-    const ids = links.flatMap(({ state, heartbeat }) => (state === 'silent' ? [] : (heartbeat?.memberId ?? [])));
-    const { addresses } = this.#options.rotation;
-    const hasLink = (address: string): boolean => links.some(({ member }) => member === address);
-    return new Set(ids).size > 1 || (addresses.length > 1 && addresses.every(hasLink));
-  }
-
-  /** Opens a link beside those that are not serving, on another connection. */
-  #search(): void {
-    if (this.#all.some(isServing)) return this.#update();
-    const { rotation, clock, connectionTo } = this.#options;
-    const isOutage = this.#isOutage;
-    const tried = this.#all.find(({ link }) => link.member === rotation.current)?.link;
-    // A failure with a reason lets the rotation switch from a sole endpoint to the advertised addresses.
-    const isHopeless = this.#pace.dials >= QUICK_DIALS && !isOutage;
-    if (tried !== undefined && rotation.isInterleaved !== true)
-      rotation.failed(tried.member, isHopeless ? PROBLEMS[tried.state] : undefined, isHopeless);
-    for (const { link } of this.#all) link.connection.pooled?.retire();
-    const member = this.#nextAddress();
-    if (this.#logins > 0) connectionTo(member).pooled?.retire();
-    const mayBorrow = this.#pace.dials === 0 && member !== tried?.member;
-    const borrowed = mayBorrow ? this.#options.borrowConnectionTo?.(member) : undefined;
-    this.#waitingSince = clock.now();
-    this.#pace.dialed(this.#waitingSince, isOutage);
-    this.#open(member, { connection: (borrowed?.bytesReceived ?? 0) > 0 ? borrowed : undefined });
-  }
-
-  /** Each new link to a leaderless member resets the rotation, which alone would never pass that member's neighbor. */
-  #nextAddress(): string {
-    const { current, addresses } = this.#options.rotation;
-    if (this.#current?.link.state !== 'leaderless') return current;
-    const untried = [current, ...addresses].find((address) => !this.#dialed.has(address));
-    if (untried === undefined) this.#dialed.clear();
-    return untried ?? current;
-  }
-
-  /** Opens a link after the backoff, unless a link is serving. */
-  #reconnect(member?: string): void {
-    if (!this.#isRunning || this.#reconnectTimer !== undefined || this.#all.some(isServing)) return;
-    const { rotation, clock } = this.#options;
-    const pauseMs = Math.min(this.#backoff.failed(rotation.isInterleaved), this.#hooks.delayMsMax?.(false) ?? Infinity);
-    this.#searchTimer.stop();
-    this.#reconnectTimer = clock.setTimer(() => this.#open(member), pauseMs);
-  }
-
-  #cancelReconnect(): void {
-    this.#reconnectTimer?.cancel();
-    this.#reconnectTimer = undefined;
-  }
-}
-
-/** A member without heartbeats that has received no request counts as serving, because it has nothing to respond to. */
-function isServing(owner: LinkOwner): boolean {
-  const { state } = owner.link;
-  return state === 'serving' || (state === 'opening' && !owner.expectsReply());
 }

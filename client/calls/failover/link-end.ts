@@ -8,7 +8,7 @@ export type LinkEnd =
   | { readonly kind: 'status'; readonly status: CallStatus }
   /** The member has ended a session stream with a Goodbye frame. */
   | { readonly kind: 'goodbye'; readonly refusal: Refusal }
-  /** The client has closed the stream, for example after a timeout or a malformed message. */
+  /** The client has closed the stream. Without a `code`, as after a timeout, it also gives up the connection. */
   | { readonly kind: 'left'; readonly reason: string; readonly code?: ErrorCode };
 
 /** Describes why a link failed, for logs and error messages. */

@@ -4,11 +4,15 @@
  * is pending.
  */
 import { HEARTBEAT_MS, HEARTBEATS_HEADER } from '#common/heartbeats.js';
+import { type LinkState, PATIENCE_MS } from '../../core/connection-policy.js';
 import type { Clock } from '../../lib/clock.js';
-import type { CallStatus, MemberConnection, Metadata, Stream } from '../../transport/transport.js';
+import type { CallStatus, Metadata, Stream } from '../../transport/transport.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import { type Heartbeat, readHeartbeat } from '../../wire/heartbeat-wire.js';
+import { KEEP_ALIVE } from '../../wire/lease-wire.js';
+import type { ConnectionManager } from './connection-manager.js';
 import type { LinkEnd } from './link-end.js';
+import type { ManagedConnection } from './managed-connection.js';
 import { PatientTimer, STALL_MS } from './patient-timer.js';
 
 /**
@@ -17,23 +21,16 @@ import { PatientTimer, STALL_MS } from './patient-timer.js';
  * checks need no extension.
  */
 const WITH_HEARTBEATS = { checkMs: 150, probeAt: Infinity, silentAt: 3, failAt: 20 } as const;
-const WITHOUT_HEARTBEATS = { checkMs: 1_000, probeAt: 2, silentAt: Infinity, failAt: 4 } as const;
-/** The default time for the member's first message, including the connection's handshakes. */
-export const OPEN_TIMEOUT_MS = 3_000;
+const WITHOUT_HEARTBEATS = { checkMs: PATIENCE_MS, probeAt: 2, silentAt: Infinity, failAt: 4 } as const;
+/** The time for the member's first message. It doubles when it has passed on every endpoint. */
+const OPEN_TIMEOUT_MS = 3_000;
+const DOUBLINGS_MAX = 3;
 /** How long a response may be pending while the member does not confirm the requests, as when a proxy stalls them. */
 const RESPONSE_MS_MAX = 3_500;
 /** Up to this many bytes count as control frames, such as pings, and not as a part of a large message. */
 const CONTROL_BYTES_MAX = 1_024;
 /** The slowest upload for which the deadline after a request allows: 50 kB/s. */
 const UPLOAD_BYTES_PER_MS = 50;
-
-/**
- * - `opening`: the member has sent nothing yet.
- * - `silent`: a message is late.
- * - `overdue`: the member is alive, but a response is late.
- * - The other states are those that the member reports.
- */
-export type LinkState = Heartbeat['state'] | 'opening' | 'silent' | 'overdue';
 
 /** Handles the protocol of one link. */
 export interface LinkReader {
@@ -50,12 +47,17 @@ export interface LinkReader {
 }
 
 export interface LinkOptions {
-  readonly member: string;
-  readonly connection: MemberConnection;
+  readonly connections: ConnectionManager;
+  readonly connection: ManagedConnection;
   readonly method: string;
   readonly metadata: Metadata;
   readonly clock: Clock;
-  readonly openTimeoutMs?: number;
+  /** How often the timeout for a first message has passed on every endpoint. */
+  readonly timeoutRounds?: number;
+  /** Whether the link only continues the wait of an earlier one. */
+  readonly isRepeat?: boolean;
+  /** Returns whether another link could take over. Otherwise, only the transport's timeout ends a slow handshake. */
+  readonly hasAlternative?: () => boolean;
   /** Called when `state` or `isReady` has changed. */
   readonly onChange: () => void;
   /** Called once if the link fails. Not called after `close`. */
@@ -66,13 +68,18 @@ export class Link {
   /** Must be set before control returns to the event loop. */
   reader: LinkReader | undefined;
   readonly member: string;
-  readonly connection: MemberConnection;
+  readonly connection: ManagedConnection;
+  /** When the link opened or first responded. */
+  progressAt = -Infinity;
   readonly #options: LinkOptions;
   readonly #openTimeoutMs: number;
   readonly #stream: Stream;
   readonly #checkTimer: PatientTimer;
   readonly #overdueTimer: PatientTimer;
   #heartbeat: Heartbeat | undefined;
+  /** The state that the connection has last been given. */
+  #reported: LinkState = 'opening';
+  #wasHandshaking = false;
   #hasResponded = false;
   #hasSentSinceMessage = false;
   #sentBytes = 0;
@@ -88,16 +95,17 @@ export class Link {
   #isCanceled = false;
 
   constructor(options: LinkOptions) {
-    const { member, connection, method, clock, openTimeoutMs = OPEN_TIMEOUT_MS } = options;
+    const { connections, connection, method, clock, timeoutRounds = 0 } = options;
     this.#options = options;
-    this.#openTimeoutMs = openTimeoutMs;
-    this.member = member;
+    this.#openTimeoutMs = OPEN_TIMEOUT_MS * 2 ** Math.min(timeoutRounds, DOUBLINGS_MAX);
+    if (options.isRepeat !== true) this.progressAt = clock.now();
+    this.member = connection.address;
     this.connection = connection;
     this.#checkTimer = new PatientTimer(clock, () => this.#check());
     this.#overdueTimer = new PatientTimer(clock, () => this.#setOverdue(true));
-    this.#checkTimer.set(clock.now() + openTimeoutMs);
+    this.#checkTimer.set(clock.now() + this.#openTimeoutMs);
     const metadata = { ...options.metadata, [HEARTBEATS_HEADER]: 'true' };
-    this.#stream = connection.stream(method, metadata, {
+    this.#stream = connections.guarded(connection).stream(method, metadata, {
       onMessage: (bytes) => this.#onMessage(bytes),
       onEnd: (status) => {
         if (!this.#isCanceled) this.reader?.onStatus?.(status);
@@ -105,14 +113,21 @@ export class Link {
       },
     });
     this.#isReceiving();
+    connection.report(undefined, 'opening', undefined);
+    if (method === KEEP_ALIVE) connection.bulkListeners.add(this.#reportChange);
   }
 
   get state(): LinkState {
     if (!this.#hasResponded) return 'opening';
     if (this.#silentChecks >= this.#rule.silentAt) return 'silent';
     const reported = this.#heartbeat?.state ?? 'serving';
-    const isOverdue = this.#isOverdue || this.#unansweredMs >= RESPONSE_MS_MAX;
-    return isOverdue && reported === 'serving' ? 'overdue' : reported;
+    if (reported !== 'serving') return reported;
+    if (this.#isOverdue || this.#unansweredMs >= RESPONSE_MS_MAX) return 'overdue';
+    return this.connection.hasBulk && this.#options.method === KEEP_ALIVE ? 'congested' : 'serving';
+  }
+
+  get memberId(): bigint | undefined {
+    return this.#heartbeat?.memberId;
   }
 
   /** The member's latest heartbeat, or undefined if it has sent none. */
@@ -132,7 +147,7 @@ export class Link {
   markReady(): void {
     if (this.#isReady || this.#isClosed) return;
     this.#isReady = true;
-    this.#options.onChange();
+    this.#reportChange(true);
   }
 
   /** Makes the link `overdue` at the monotonic time `at`. It replaces an earlier deadline, and Infinity removes it. */
@@ -148,13 +163,16 @@ export class Link {
     this.#hasSentSinceMessage = true;
     this.#sentBytes += bytes.length;
     this.#stream.send(bytes, done && (() => this.#isClosed || done()));
+    if (this.#options.method !== KEEP_ALIVE) this.connection.carried(bytes.length);
   }
 
   /** Closes the link and reports `end`, unless it is closed already. */
   fail(end: LinkEnd): void {
     if (this.#isClosed) return;
+    const release = this.connection.hold();
     this.close();
     this.#options.onEnd(end);
+    release();
   }
 
   /** Stops the checks and the delivery of messages. Idempotent. */
@@ -163,6 +181,8 @@ export class Link {
     this.#isClosed = true;
     this.#checkTimer.stop();
     this.#overdueTimer.stop();
+    this.connection.bulkListeners.delete(this.#reportChange);
+    this.connection.report(this.#reported, undefined, this.#heartbeat);
     if (this.reader?.onClosed === undefined) this.cancel();
     else this.reader.onClosed();
   }
@@ -193,7 +213,11 @@ export class Link {
     const gapMs = Math.min(now - this.#unansweredAt, heartbeat?.intervalMs ?? 0);
     this.#unansweredMs = isUnanswered ? this.#unansweredMs + Math.max(0, gapMs) : 0;
     this.#unansweredAt = isUnanswered ? now : Infinity;
+    if (heartbeat === undefined) this.connection.hasServed = true;
+    else if (heartbeat.intervalMs !== this.#heartbeat?.intervalMs)
+      this.connection.report(this.#reported, this.#reported, heartbeat);
     this.#heartbeat = heartbeat ?? this.#heartbeat;
+    if (!this.#hasResponded && this.#options.isRepeat !== true) this.progressAt = now;
     this.#hasResponded = true;
     this.#hasSentSinceMessage = false;
     this.#silentChecks = 0;
@@ -209,7 +233,6 @@ export class Link {
 
   #onMessage(bytes: Uint8Array): void {
     if (this.#isClosed) return;
-    const before = this.state;
     try {
       const heartbeat = readHeartbeat(bytes);
       this.#recordMessage(heartbeat);
@@ -218,11 +241,12 @@ export class Link {
       if (!(error instanceof MalformedMessage)) throw error;
       this.fail({ kind: 'left', reason: `malformed message: ${error.message}` });
     }
-    this.#reportChange(before);
+    this.#reportChange();
   }
 
   #check(): void {
-    const before = this.state;
+    if (!this.#hasResponded && this.#awaitsHandshake())
+      return this.#checkTimer.set(this.#options.clock.now() + this.#openTimeoutMs);
     const { checkMs, probeAt, failAt } = this.#rule;
     const isWaiting = this.#heartbeat !== undefined || this.reader?.expectsReply() === true;
     const isSilent = !this.#isReceiving() && isWaiting;
@@ -232,7 +256,14 @@ export class Link {
     if (this.#silentChecks >= failAt) return this.fail({ kind: 'left', reason: 'the member stopped responding' });
     this.#checkTimer.set(this.#options.clock.now() + checkMs, 0);
     if (this.#silentChecks === probeAt) this.reader?.onSilence?.();
-    this.#reportChange(before);
+    this.#reportChange();
+  }
+
+  /** Also returns true once after a slow handshake, so that the member has the whole timeout for its first message. */
+  #awaitsHandshake(): boolean {
+    const before = this.#wasHandshaking;
+    this.#wasHandshaking = this.connection.phase === 'handshaking';
+    return this.#wasHandshaking ? this.#options.hasAlternative?.() !== true : before;
   }
 
   /**
@@ -240,18 +271,22 @@ export class Link {
    * of other streams do not count: behind an HTTP/2 proxy, they may come from another member.
    */
   #isReceiving(): boolean {
-    const { bytesReceived = 0, pooled } = this.connection;
+    const { bytesReceived, deliveredBytes } = this.connection;
     const before = this.#partialBytes ?? Infinity;
-    this.#partialBytes = bytesReceived - (pooled?.deliveredBytes ?? 0);
+    this.#partialBytes = bytesReceived - deliveredBytes;
     return this.#partialBytes - before > CONTROL_BYTES_MAX;
   }
 
   #setOverdue(isOverdue: boolean): void {
     this.#isOverdue = isOverdue;
-    this.#options.onChange();
+    this.#reportChange(true);
   }
 
-  #reportChange(before: LinkState): void {
-    if (this.state !== before && !this.#isClosed) this.#options.onChange();
-  }
+  readonly #reportChange = (isForced = false): void => {
+    const before = this.#reported;
+    if (this.#isClosed || (this.state === before && !isForced)) return;
+    this.#reported = this.state;
+    this.connection.report(before, this.#reported, this.#heartbeat);
+    this.#options.onChange();
+  };
 }

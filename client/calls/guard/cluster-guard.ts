@@ -5,15 +5,17 @@
 import { successionOf } from '#common/cluster-lineage.js';
 import { formatId } from '#common/format.js';
 import { nextCluster, servingClusters, type Sighting } from '../../core/cluster-rule.js';
-import type { DiscoveredMembers } from '../../core/member-rotation.js';
+import type { MemberRotation } from '../../core/member-rotation.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import type { Connection, MemberConnection } from '../../transport/transport.js';
+import type { Connection } from '../../transport/transport.js';
+import type { ConnectionManager } from '../failover/connection-manager.js';
+import type { ManagedConnection } from '../failover/managed-connection.js';
 import { pause, waitAtMost } from '../waiting.js';
 import { PROBE_MS, type ProbeResult } from './probe.js';
 
-/** Once an endpoint has responded, `connect` waits for silent endpoints as long again as that took, within these limits. */
+/** Once an endpoint has responded, `connect` waits for silent endpoints twice as long as that took, within these limits. */
 const CONNECT_GRACE_MIN_MS = 200;
 const CONNECT_GRACE_MAX_MS = 1_000;
 /** The interval between the probes of an endpoint that is down or belongs to another cluster. */
@@ -33,11 +35,10 @@ const ADVICE = {
 
 export interface ClusterGuardDeps {
   readonly endpoints: readonly string[];
-  readonly discovered: DiscoveredMembers;
+  readonly rotation: MemberRotation;
   readonly clock: Clock;
   readonly logger: Pick<Logger, 'warn' | 'error'>;
-  /** Returns a connection without a guard. */
-  readonly connectionTo: (address: string) => MemberConnection;
+  readonly connections: Pick<ConnectionManager, 'to' | 'isServed'>;
   readonly probe: (connection: Connection) => Promise<ProbeResult>;
   /** True in the renewer thread, whose guard runs no surveys: the main thread chooses the cluster. */
   readonly isPassive?: boolean;
@@ -82,21 +83,16 @@ export class ClusterGuard {
     this.#sightings.clear();
   }
 
-  /** Starts to probe the endpoints whose cluster is unknown or another. */
-  probeEndpoints(): void {
-    for (const address of this.#unknownEndpoints) void this.#probe(address);
-  }
-
   /** Waits briefly for the probes of all endpoints, and rejects with MULTIPLE_CLUSTERS if several clusters serve. */
   async assertOneCluster(signal: AbortSignal | undefined): Promise<void> {
-    const { endpoints, clock, connectionTo } = this.#deps;
+    const { endpoints, clock, connections } = this.#deps;
     if (endpoints.length === 1) return;
     const elapsedMs = clock.now() - (this.#opening?.startedAt ?? 0);
-    const graceMs = Math.min(Math.max(elapsedMs, CONNECT_GRACE_MIN_MS), CONNECT_GRACE_MAX_MS);
+    const graceMs = Math.min(Math.max(2 * elapsedMs, CONNECT_GRACE_MIN_MS), CONNECT_GRACE_MAX_MS);
     const unknown = endpoints.filter((address) => this.#sightings.get(address)?.hasLeader !== true);
     await waitAtMost(clock, graceMs, Promise.all(unknown.map((address) => this.#probe(address))), signal);
     // An endpoint that has sent any bytes is only slow.
-    const slow = unknown.map(connectionTo).filter(({ bytesReceived = 0 }) => bytesReceived > 0);
+    const slow = unknown.map((address) => connections.to(address)).filter(({ bytesReceived }) => bytesReceived > 0);
     await Promise.all(slow.map(async (connection) => this.#probes.get(connection)));
     const sightings = endpoints.toSorted().flatMap((address) => this.#sightings.get(address) ?? []);
     const clusters = servingClusters(sightings).map((id) => {
@@ -127,7 +123,8 @@ export class ClusterGuard {
   }
 
   /** Returns whether a response is from the client's cluster. */
-  accepts(address: string, connection: Connection, clusterId: bigint): boolean {
+  accepts(connection: ManagedConnection, clusterId: bigint): boolean {
+    const { address } = connection;
     this.#seen.set(address, clusterId);
     if (this.#opening !== undefined) this.#opening.lastSeen = clusterId;
     else if (this.#clusterId === undefined) this.use(clusterId);
@@ -140,9 +137,9 @@ export class ClusterGuard {
     this.#verifiedAt.set(connection, this.#respondedAt);
     if (!this.#members.has(address)) this.#members.set(address, this.#advertised.includes(address));
     this.#updateMembers();
-    if (this.#respondedAt >= this.#pollAt) {
+    if (this.#respondedAt >= this.#pollAt && this.#deps.connections.isServed) {
       this.#pollAt = this.#respondedAt + REPROBE_MS;
-      this.probeEndpoints();
+      for (const unknown of this.#unknownEndpoints) void this.#probe(unknown);
     }
     return true;
   }
@@ -154,7 +151,8 @@ export class ClusterGuard {
   }
 
   /** Probes `connection` for at most `timeoutMs`. `isOwn` is false if its address has last led to another cluster. */
-  async verify(address: string, connection: MemberConnection, timeoutMs: number): Promise<Verification> {
+  async verify(connection: ManagedConnection, timeoutMs: number): Promise<Verification> {
+    const { address } = connection;
     const { clock } = this.#deps;
     const startedAt = clock.now();
     await waitAtMost(clock, timeoutMs, this.#probe(address, connection));
@@ -185,9 +183,9 @@ export class ClusterGuard {
 
   /** Forgets the addresses of removed members. An advertised address such as localhost counts only if it is in use. */
   #updateMembers(): void {
-    const { discovered, endpoints } = this.#deps;
-    if (this.#advertised === discovered.addresses || this.#opening !== undefined) return;
-    this.#advertised = discovered.addresses;
+    const { rotation, endpoints } = this.#deps;
+    if (this.#advertised === rotation.discovered || this.#opening !== undefined) return;
+    this.#advertised = rotation.discovered;
     for (const address of [...endpoints, ...this.#members.keys()]) {
       if (this.#advertised.includes(address)) this.#members.set(address, true);
       else if (this.#members.get(address) === true) this.#members.delete(address);
@@ -195,7 +193,7 @@ export class ClusterGuard {
   }
 
   /** Concurrent calls share one probe. */
-  #probe(address: string, connection = this.#deps.connectionTo(address)): Promise<void> {
+  #probe(address: string, connection = this.#deps.connections.to(address)): Promise<void> {
     const shared = this.#probes.get(connection);
     if (shared !== undefined) return shared;
     const pending = this.#deps.probe(connection).then((result) => {
@@ -203,11 +201,11 @@ export class ClusterGuard {
       else this.#sightings.set(address, { address, ...result });
       // A stale member without a leader must not decide the cluster of a first connection.
       if (result?.clusterId !== undefined && (result.hasLeader || this.#clusterId !== undefined))
-        this.accepts(address, connection, result.clusterId);
+        this.accepts(connection, result.clusterId);
       this.#probes.delete(connection);
     });
     this.#probes.set(connection, pending);
-    connection.pooled?.keepOpenFor(pending);
+    void pending.finally(connection.hold());
     return pending;
   }
 
@@ -236,12 +234,12 @@ export class ClusterGuard {
   }
 
   async #findSuccessor(own: bigint, trigger: string): Promise<bigint> {
-    const { endpoints, discovered, clock, connectionTo } = this.#deps;
+    const { endpoints, rotation, clock, connections } = this.#deps;
     const startedAt = clock.now();
     this.#updateMembers();
-    let addresses = [...new Set([trigger, ...endpoints, ...discovered.addresses])];
+    let addresses = [...new Set([trigger, ...endpoints, ...rotation.discovered])];
     let probed = addresses;
-    const possibleBalancers = new Set([trigger, ...endpoints, ...(discovered.balancers ?? [])]);
+    const possibleBalancers = new Set([trigger, ...endpoints, ...rotation.balancers]);
     for (let round = 1; ; round += 1) {
       await pause(clock, ROUND_PAUSE_MS, undefined);
       await Promise.all(probed.map((address) => this.#probe(address)));
@@ -255,7 +253,7 @@ export class ClusterGuard {
       addresses = sightings.map(({ address }) => address);
       // Any other address leads to one member, which is slow to accept connections while it starts.
       probed = addresses.filter((address) => possibleBalancers.has(address));
-      for (const address of probed) connectionTo(address).pooled?.retire();
+      for (const address of probed) connections.to(address).retire();
     }
   }
 }

@@ -4,9 +4,8 @@
  */
 import type {
   CallStatus,
-  MemberConnection,
+  Connection,
   Metadata,
-  PooledConnection,
   Stream,
   StreamHandler,
   UnaryDone,
@@ -15,28 +14,19 @@ import type {
 import { clusterIdOfFrame, clusterIdOfResponse } from '../../wire/cluster-id.js';
 import { isHeartbeat } from '../../wire/heartbeat-wire.js';
 import { classifyStatus } from '../call-faults.js';
+import type { ManagedConnection } from '../failover/managed-connection.js';
 import type { ClusterGuard, Verification } from './cluster-guard.js';
 
 const SESSION = '/quorate.v1.Session/Exchange';
 const READS: ReadonlySet<string> = new Set(['/etcdserverpb.KV/Range', '/etcdserverpb.Maintenance/Status']);
 
-export class GuardedConnection implements MemberConnection {
+export class GuardedConnection implements Connection {
   readonly #guard: ClusterGuard;
-  readonly #address: string;
-  readonly #inner: MemberConnection;
+  readonly #inner: ManagedConnection;
 
-  constructor(guard: ClusterGuard, address: string, inner: MemberConnection) {
+  constructor(guard: ClusterGuard, inner: ManagedConnection) {
     this.#guard = guard;
-    this.#address = address;
     this.#inner = inner;
-  }
-
-  get pooled(): PooledConnection | undefined {
-    return this.#inner.pooled;
-  }
-
-  get bytesReceived(): number {
-    return this.#inner.bytesReceived ?? 0;
   }
 
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
@@ -122,13 +112,12 @@ export class GuardedConnection implements MemberConnection {
   }
 
   #accepts(clusterId: bigint): boolean {
-    return this.#guard.accepts(this.#address, this.#inner, clusterId);
+    return this.#guard.accepts(this.#inner, clusterId);
   }
 
   #verify(done: (result: Verification) => void, timeoutMs = Infinity): void {
     if (this.#guard.isVerified(this.#inner)) return done({ isOwn: true, leftMs: timeoutMs });
-    const verified = this.#guard.verify(this.#address, this.#inner, timeoutMs).then(done);
-    this.pooled?.keepOpenFor(verified);
+    void this.#guard.verify(this.#inner, timeoutMs).then(done).finally(this.#inner.hold());
   }
 
   /** Replaces an error of another cluster, unless the error causes a failover anyway. */
@@ -143,7 +132,7 @@ export class GuardedConnection implements MemberConnection {
 
   /** Also retires the connection, because a new one may reach the client's cluster behind the same address. */
   #refusal(wasSent: boolean): CallStatus {
-    this.pooled?.retire();
+    this.#inner.retire();
     return { name: 'UNAVAILABLE', text: 'the member belongs to another cluster', wasSent };
   }
 }

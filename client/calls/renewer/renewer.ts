@@ -3,42 +3,30 @@
  * lease once the main loop has not run for half the TTL, so that a hung process loses its locks.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Authenticator, noTokens } from '../authenticator.js';
-import { ClusterGuard } from '../guard/cluster-guard.js';
-import { GuardedConnection } from '../guard/guarded-connection.js';
-import { probe } from '../guard/probe.js';
+import { createConnectivity } from '../connectivity.js';
 import type { KeptLease } from '../stream/kept-lease.js';
 import { LeaseKeeper } from '../stream/lease-keeper.js';
-import { MemberRotation, type DiscoveredMembers } from '../../core/member-rotation.js';
-import { StreamRotation } from '../../core/stream-rotation.js';
 import { silentLogger } from '../../lib/logger.js';
 import { systemRandom } from '../../lib/random.js';
-import { Connections } from '../../transport/connections.js';
-import type { MemberConnection } from '../../transport/transport.js';
 import { GrpcTransport } from '../../transport/grpc-transport.js';
 import { LeaseTable, sharedClock } from './lease-table.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 
 const { memory, addresses, tls, auth, proxy, identity } = workerData as RenewerData;
 const table = new LeaseTable(memory);
-const connections = new Connections(new GrpcTransport(tls, proxy), sharedClock);
-const connectionTo = (address: string): MemberConnection =>
-  new GuardedConnection(guard, address, connections.to(address));
-const discovered: DiscoveredMembers = { addresses: [] };
-const loginRotation = new MemberRotation(addresses, systemRandom, discovered);
-const tokens = auth === undefined ? noTokens : new Authenticator(auth, loginRotation, connectionTo);
-const guard = new ClusterGuard({
+const { connections, rotation, tokens, guard } = createConnectivity({
+  transport: new GrpcTransport(tls, proxy),
   endpoints: addresses,
-  discovered,
+  auth,
   clock: sharedClock,
+  random: systemRandom,
   logger: silentLogger,
-  connectionTo: (address) => connections.to(address),
-  probe: (connection) => probe({ tokens, auth }, connection),
   isPassive: true,
 });
+// This thread never learns the size of the cluster, and must not mistake a minority for an outage.
+rotation.memberCount = Infinity;
 const keeper = new LeaseKeeper({
-  rotation: new StreamRotation(addresses, systemRandom, discovered),
-  connectionTo,
+  connections,
   identity,
   tokens,
   logger: { warn: (text) => post({ kind: 'warning', text }) },
@@ -73,11 +61,9 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
 
 parentPort?.on('message', (message: ToRenewer) => {
   if (message.kind === 'keep') return keep(message);
-  if (message.kind === 'cluster') return guard.use(message.clusterId);
+  if (message.kind === 'cluster') return guard?.use(message.clusterId);
   if (message.kind === 'fallbackMember') {
-    const { address } = message;
-    discovered.fallbackMember = address;
-    discovered.addresses = address === undefined ? [] : [address];
+    rotation.discovered = message.address === undefined ? [] : [message.address];
     return;
   }
   const { kind, slot } = message;

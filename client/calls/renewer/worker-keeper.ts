@@ -7,7 +7,7 @@ import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { createDeferred } from '#common/deferred.js';
 import type { LeaseId } from '../../core/ids.js';
 import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.js';
-import type { DiscoveredMembers } from '../../core/member-rotation.js';
+import type { MemberRotation } from '../../core/member-rotation.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import { withTimeout } from '../waiting.js';
 import type { GrantedLease, HeldLease, LeaseEvents } from '../stream/kept-lease.js';
@@ -100,7 +100,7 @@ export class WorkerLease implements HeldLease {
 
 export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #data: Omit<RenewerData, 'memory'>;
-  readonly #discovered: Pick<DiscoveredMembers, 'fallbackMember'>;
+  readonly #rotation: Pick<MemberRotation, 'fallbackMember'>;
   /** The advertised member in use while no configured endpoint is reachable, as last sent to the renewer thread. */
   #fallbackMember: string | undefined;
   #clusterId: bigint | undefined;
@@ -119,12 +119,12 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   /** `clock` is the clock on which the `sent` times of lease grants were measured. */
   constructor(
     data: Omit<RenewerData, 'memory'>,
-    discovered: Pick<DiscoveredMembers, 'fallbackMember'>,
+    rotation: Pick<MemberRotation, 'fallbackMember'>,
     clock: Clock,
     logger: Logger,
   ) {
     this.#data = data;
-    this.#discovered = discovered;
+    this.#rotation = rotation;
     this.#clock = clock;
     this.#logger = logger;
     this.#starting.promise.catch(() => undefined);
@@ -256,7 +256,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
 
   #tick(): void {
     this.#table.tick(sharedClock.now());
-    const { fallbackMember } = this.#discovered;
+    const { fallbackMember } = this.#rotation;
     if (fallbackMember !== this.#fallbackMember) this.#post({ kind: 'fallbackMember', address: fallbackMember });
     this.#fallbackMember = fallbackMember;
     this.#ticking?.cancel();

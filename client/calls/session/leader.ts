@@ -1,10 +1,10 @@
-import { HEARTBEAT_MS } from '#common/heartbeats.js';
+import { optionalPauseMs } from '../../core/backoff.js';
 import { addressOf } from '../../core/endpoints.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import type { Random } from '../../lib/random.js';
 import type { Leadership } from '../../wire/server-frames.js';
 import type { CallerEvent } from '../caller.js';
+import type { ConnectionManager } from '../failover/connection-manager.js';
 
 /** Tracks the leader that the members last reported, and emits `leaderChanged` events. */
 export class KnownLeader {
@@ -36,47 +36,57 @@ export class KnownLeader {
   }
 }
 
-/** The delay before the client retries connecting to the leader. It doubles after each failure. */
-const MISSED_MS = 1_000;
-const MISSED_MS_MAX = 60_000;
-/** The clients of a member with many streams spread their moves from this many to thrice as many heartbeat intervals. */
-const SPREAD_INTERVALS = 4;
+/** The move is less urgent than a failover, so clients spread it over this many times as long. */
+const SPREAD_FACTOR = 4;
 
 /** Times the move of the session stream to the leader, because writes through a follower take an extra hop. */
 export class LeaderMove {
   readonly #clock: Clock;
-  readonly #random: Random;
+  readonly #connections: ConnectionManager;
   readonly #move: () => void;
   #timer: Timer | undefined;
   #misses = 0;
+  /** The first call from this time on starts the move. */
+  #dueAt = Infinity;
 
-  constructor(clock: Clock, random: Random, move: () => void) {
-    this.#random = random;
+  constructor(clock: Clock, connections: ConnectionManager, move: () => void) {
+    this.#connections = connections;
     this.#clock = clock;
-    this.#move = move;
+    this.#move = () => (connections.isServed ? move() : this.missed());
   }
 
   /**
    * Moves at once, unless the heartbeat interval shows that the member has many clients. Their moves would overload a new
-   * leader just when leases must be renewed.
+   * leader just when leases must be renewed, so each moves later, and only if it makes calls.
    */
-  start(intervalMs = HEARTBEAT_MS): void {
-    const earliestMs = Math.min(MISSED_MS_MAX, SPREAD_INTERVALS * (intervalMs - HEARTBEAT_MS));
-    if (earliestMs <= 0) return this.#move();
-    this.#timer?.cancel();
-    this.#timer = this.#clock.setTimer(this.#move, earliestMs + this.#random.below(2 * earliestMs));
+  start(): void {
+    this.#moveAfter(0);
+  }
+
+  called(now: number): void {
+    if (now < this.#dueAt) return;
+    this.#dueAt = Infinity;
+    this.#move();
   }
 
   /** Schedules a retry, with exponential backoff. */
   missed(): void {
-    this.#timer?.cancel();
-    this.#timer = this.#clock.setTimer(this.#move, Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));
     this.#misses += 1;
+    this.#moveAfter(optionalPauseMs(this.#misses));
   }
 
   /** Cancels a scheduled move and resets the backoff. */
   reset(): void {
     this.#timer?.cancel();
     this.#misses = 0;
+    this.#dueAt = Infinity;
+  }
+
+  #moveAfter(pauseMs: number): void {
+    const { spreadMs } = this.#connections.policy;
+    this.#timer?.cancel();
+    if (spreadMs > 0) this.#dueAt = this.#clock.now() + pauseMs + SPREAD_FACTOR * spreadMs;
+    else if (pauseMs > 0) this.#timer = this.#clock.setTimer(this.#move, pauseMs);
+    else this.#move();
   }
 }

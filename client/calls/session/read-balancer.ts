@@ -2,13 +2,11 @@
  * Distributes reads that any member can serve across all members, round-robin. A member only receives reads once its
  * stream is open. Streams are opened on first use, and reopened with exponential backoff after a failure.
  */
-import { BACKOFF_CAP_MS } from '../../core/backoff.js';
+import { optionalPauseMs } from '../../core/backoff.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Request } from '../../wire/request.js';
 import type { PendingCall } from '../pending-call.js';
 import { ReadStream, type ReadStreamHooks, type ReadStreamOptions } from './read-stream.js';
-
-const PAUSE_MS_MAX = 60_000;
 
 interface MemberSlot {
   readonly member: string;
@@ -63,14 +61,15 @@ export class ReadBalancer {
 
   #open(slot: MemberSlot): void {
     if (this.#clock.now() < slot.closedUntil) return;
-    const stream = new ReadStream(this.#hooks.optionsFor(slot.member), {
+    const options = this.#hooks.optionsFor(slot.member);
+    if (!options.connections.isServed) return;
+    const stream = new ReadStream(options, {
       ...this.#hooks,
       onEnd: (unanswered) => {
         if (slot.stream !== stream) return;
         slot.stream = undefined;
         slot.failures += 1;
-        const pauseMs = Math.min(PAUSE_MS_MAX, BACKOFF_CAP_MS * 2 ** Math.min(slot.failures - 1, 10));
-        slot.closedUntil = this.#clock.now() + pauseMs;
+        slot.closedUntil = this.#clock.now() + optionalPauseMs(slot.failures);
         for (const call of unanswered) this.#hooks.onReturned(call);
       },
     });

@@ -7,6 +7,7 @@ import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, requestsFrame } from '../../wire/client-frames.js';
 import { eachReply, FAILURE_FIELD, readFailure } from '../../wire/server-frames.js';
 import type { CallerOptions } from '../caller.js';
+import type { FailoverOptions } from '../failover/failover.js';
 import { codeOfEnd } from '../failover/link-end.js';
 import { Link } from '../failover/link.js';
 import { EXCHANGE, Exchange, type ExchangeOptions } from './exchange.js';
@@ -23,7 +24,7 @@ export interface ReadStreamHooks {
   onEnd(unanswered: readonly PendingCall[]): void;
 }
 
-export interface ReadStreamOptions extends ExchangeOptions, CallerOptions {
+export interface ReadStreamOptions extends ExchangeOptions, CallerOptions, FailoverOptions {
   readonly member: string;
 }
 
@@ -40,12 +41,12 @@ export class ReadStream {
     this.#options = options;
     this.#hooks = hooks;
     this.#ledger = new SessionLedger(options.random);
-    const { member, clock, connectionTo, tokens } = options;
+    const { member, clock, connections, tokens } = options;
     this.#link = new Link({
-      member,
+      connections,
       clock,
       method: EXCHANGE,
-      connection: connectionTo(member),
+      connection: connections.to(member),
       metadata: tokens.metadata(),
       onChange: () => this.#link.state === 'serving' || this.#fail(),
       onEnd: (end) => {
@@ -89,7 +90,9 @@ export class ReadStream {
   }
 
   #fail(): void {
-    this.#link.connection.pooled?.retire();
+    const { state, connection } = this.#link;
+    // During an election, the other streams need the connection.
+    if (state !== 'leaderless' && !(this.#link.isClosed && connection.hasLinks)) connection.retire();
     this.leave();
   }
 

@@ -27,7 +27,7 @@ import {
 } from '../../wire/server-frames.js';
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerOptions, CallerStats, CallOptions, ClientState, Writes } from '../caller.js';
-import { Failover } from '../failover/failover.js';
+import { Failover, type FailoverOptions } from '../failover/failover.js';
 import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
 import type { Link } from '../failover/link.js';
 import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js';
@@ -47,7 +47,7 @@ const FRAME_BYTES_MAX = 512 * 1024;
 const DRAIN_MS = 1_000;
 const CLOSED_DETAIL = 'the client was closed before the call finished';
 
-export interface SessionCallerOptions extends CallerOptions {
+export interface SessionCallerOptions extends CallerOptions, FailoverOptions {
   /** The metadata that names the client. */
   readonly identity?: Readonly<Record<string, string>>;
   readonly logger: Logger;
@@ -118,10 +118,15 @@ export class SessionCaller implements Caller {
         this.#use(exchange, left?.member);
       },
       onEnd: ({ link }, end, wasCurrent) => this.#onEnd(link, end, wasCurrent),
+      onChange: () => {
+        const [only, other] = this.#failover.all;
+        if (only?.link.state === 'serving' && only.link.isReady && other === undefined)
+          options.rotation.select(only.link.member);
+      },
       onLoginFailed: (error) => this.#onNoToken(error),
     });
     this.#leader = new KnownLeader(options.rotation, options.onEvent);
-    this.#leaderMove = new LeaderMove(options.clock, options.random, () => this.#moveToLeader());
+    this.#leaderMove = new LeaderMove(options.clock, options.connections, () => this.#moveToLeader());
     this.#keepalive = new SessionKeepalive(options.clock, (call) => {
       if (this.#pending.isClosing) return;
       this.#pending.addBackground();
@@ -168,6 +173,7 @@ export class SessionCaller implements Caller {
       if (!call.isLockStep && load.waitingLocks === 0) load.called(call);
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
       this.#pending.add(call);
+      this.#leaderMove.called(call.startedAt);
       if (request.needsLevel7 === true) this.#level7Calls.add(call);
       const main = isLocalRead(request, seen) ? this.#current?.member : undefined;
       if (main === undefined || !this.#readBalancer.take(call, main)) this.#submit(call);
@@ -252,7 +258,7 @@ export class SessionCaller implements Caller {
       { clientName: this.#clientName, clock, sessionId: this.#sessionId },
       {
         onWelcome: (welcome) => this.#onWelcome(link, welcome),
-        onReplies: (bytes) => this.#onReplies(bytes),
+        onReplies: (bytes) => this.#onReplies(link, bytes),
         onLeadership: (leadership) => link === this.#current && this.#onLeadership(leadership),
         // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
         // A wait for a lock counts only without heartbeats, where a probe then checks the member.
@@ -266,13 +272,10 @@ export class SessionCaller implements Caller {
 
   #onWelcome(link: Link, welcome: Welcome): void {
     // Two clusters can give this client the same session ID, but their sequence numbers and cached replies differ.
-    if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) {
-      this.#failover.resetBackoff();
-      return this.#leaveSession(link);
-    }
+    if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) return this.#leaveSession(link);
     // Each stream that was opened before the first Welcome registers a session of its own.
     if (this.#sessionId !== 0n && welcome.sessionId !== this.#sessionId)
-      return link.fail({ kind: 'left', reason: 'another stream has opened the session first' });
+      return link.fail({ kind: 'left', reason: 'another stream has opened the session first', code: 'UNAVAILABLE' });
     if (this.#failover.state !== 'connected') return link.markReady();
     // Drain the current stream first, so that a move to the leader leaves no write with an unknown outcome.
     this.#successor = link;
@@ -292,8 +295,10 @@ export class SessionCaller implements Caller {
   }
 
   /** Continues the session on a new main stream. `suspect` is the member that the client has left, if it was not serving. */
-  #use({ link: { member }, welcome }: Exchange, suspect: string | undefined): void {
+  #use({ link: { member, heartbeat }, welcome }: Exchange, suspect: string | undefined): void {
     assert(welcome !== undefined, 'a session stream is ready only after its handshake');
+    this.#options.rotation.select(member);
+    if (heartbeat === undefined) this.#options.connections.expectHeartbeats(false);
     this.#streamLost();
     this.#drainTimer?.cancel();
     this.#successor = undefined;
@@ -356,7 +361,7 @@ export class SessionCaller implements Caller {
     }
     // Returning at once to a leader that the client has just left could move the session back and forth.
     if (suspect !== undefined && suspect === this.#leader.address) this.#leaderMove.missed();
-    else this.#leaderMove.start(this.#current?.heartbeat?.intervalMs);
+    else this.#leaderMove.start();
   }
 
   #moveToLeader(): void {
@@ -415,7 +420,7 @@ export class SessionCaller implements Caller {
     this.#backoffTimer = this.#clock.setTimer(() => this.#flush(), backoffUntil - now);
   }
 
-  #onReplies(bytes: Uint8Array): void {
+  #onReplies(link: Link, bytes: Uint8Array): void {
     this.#failover.resetBackoff();
     let isExpired = false;
     const now = this.#clock.now();
@@ -425,7 +430,7 @@ export class SessionCaller implements Caller {
       else this.#onResponse(number, field, reader);
     });
     this.#options.memberTime.update(time.timeMs, now, time.leadMs);
-    if (isExpired) return this.#leaveSession();
+    if (isExpired) return this.#leaveSession(link);
     this.#options.load.responded(now);
     this.#ledger.shed(now, (call) => this.#options.dropped.add(this.#pending.drop(call)));
     if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#endDrain();
@@ -465,14 +470,13 @@ export class SessionCaller implements Caller {
   }
 
   /**
-   * Replaces an expired session. Writes with an unknown outcome fail; other requests continue. If a handshake has
-   * revealed the expiry, the new session starts at the member of that `link`, which is known to respond.
+   * Replaces an expired session. Writes with an unknown outcome fail; other requests continue. The new session
+   * starts at the member of `link`, which is known to respond.
    */
-  #leaveSession(link?: Link): void {
-    if (link !== undefined) this.#options.rotation.select(link.member);
-    this.#failover.restart();
-    this.#endDrain();
+  #leaveSession(link: Link): void {
     this.#sessionId = 0n;
+    this.#failover.restart(link);
+    this.#endDrain();
     this.#readBalancer.leaveAll();
     for (const call of this.#ledger.expired()) {
       call.outcome = 'unknown';

@@ -1,5 +1,5 @@
 /**
- * Keeps leases alive. Each lease has its own renewal schedule, and all share one dedicated keepalive stream. During a
+ * Keeps leases alive. Each lease has its own renewal schedule, and all share one keepalive stream. During a
  * failover, renewals go to the old and the new members, and the first response counts.
  *
  * In a process that works in long synchronous slices, a response takes up to two slices, and a new connection about ten.
@@ -23,7 +23,7 @@ const CHECKS_PER_TTL = 10;
 const STALL_SHARE = 1 / 8;
 /** The delay before a renewal that `mayRenew` postponed is tried again. */
 const RETRY_MS = 50;
-/** Replaces the backoff between two members while a grace period runs. */
+/** Shortens the backoff between two members while a grace period runs. */
 const GRACE_RETRY_MS = 10;
 /** The interval between the logins of a client with bound leases. Tokens last five minutes by default. */
 const LOGIN_INTERVAL_MS = 4 * 60_000;
@@ -39,7 +39,6 @@ export interface Keeper<Held extends HeldLease = HeldLease> {
   close(): void;
 }
 
-/** `connectionTo` must return connections that are reserved for renewals, so that other traffic cannot delay them. */
 export interface LeaseKeeperOptions extends StreamOptions {
   readonly logger?: Pick<Logger, 'warn'>;
   /** Returns whether a due renewal may be sent now. If not, it is called again shortly. Default: always true. */
@@ -163,6 +162,12 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       else if (isMain && lease.isRenewing) this.#renew(lease, [stream]);
       else if (isMain && lease.dueAt <= now) this.#renew(lease);
     }
+    // Without heartbeats, only a renewal can show that a further stream works.
+    const needsProof = this.#streams.main.some(
+      ({ link }) => link.state === 'congested' && link.heartbeat === undefined,
+    );
+    const [lease] = this.#leases.values();
+    if (needsProof && lease !== undefined && stream.oldestPending === undefined) this.#renew(lease);
   }
 
   #renew(lease: KeptLease, only?: readonly RenewalStream[]): void {

@@ -4,7 +4,6 @@
  */
 import type { Revision } from '../../core/ids.js';
 import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import type { StreamRotation } from '../../core/stream-rotation.js';
 import type { Metadata } from '../../transport/transport.js';
 import { classifyStatus } from '../call-faults.js';
 import type { ClientState } from '../caller.js';
@@ -14,7 +13,6 @@ import { warnOfRefusedLink } from '../refusal-warnings.js';
 import type { Logger } from '../../lib/logger.js';
 
 export interface StreamOptions extends FailoverOptions {
-  readonly rotation: StreamRotation;
   /** The metadata that names the client. */
   readonly identity?: Metadata;
   readonly logger?: Pick<Logger, 'warn'> | undefined;
@@ -55,6 +53,12 @@ export class MemberStream {
       method,
       // With `hasleader`, a member that has no leader fails the stream instead of silently sending no updates.
       metadata: { ...options.identity, hasleader: 'true' },
+      // Without a preference, the watches of all clients would follow their sessions to the leader.
+      rank: ({ address, health }) =>
+        address === options.connections.rotation.first &&
+        (health === 'serving' || (health === 'idle' && this.#isStarting))
+          ? 0
+          : 1,
       create: (link) => ({
         link,
         onMessage: (bytes) => link === failover.current?.link && hooks.onMessage(bytes),
@@ -92,7 +96,7 @@ export class MemberStream {
     return this.#isOver;
   }
 
-  /** Closes the current stream, if any, and opens a new one to the member that the StreamRotation currently selects. */
+  /** Closes the current stream, if any, and opens a new one. */
   open(): void {
     this.#leave();
     if (this.#isOver) return;

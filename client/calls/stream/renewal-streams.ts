@@ -3,16 +3,16 @@
  * member. Leases with `releaseOnDisconnect` are bound to the main and the spare stream, so that the crash of one member
  * starts no grace period.
  */
+import { optionalPauseMs } from '../../core/backoff.js';
+import { KEEP_ALIVE } from '../../wire/lease-wire.js';
 import { Failover } from '../failover/failover.js';
 import { codeOfEnd } from '../failover/link-end.js';
 import type { StreamOptions } from './member-stream.js';
 import { type RenewalHooks, RenewalStream } from './renewal-stream.js';
 import { warnOfRefusedLink } from '../refusal-warnings.js';
 
-const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
-/** After this many spare streams in a row have reached the main stream's member, there is one try per SPARE_RETRY_MS. */
+/** After this many spare streams in a row have reached the main stream's member, the further tries back off. */
 const SPARE_TRIES = 6;
-const SPARE_RETRY_MS = 30_000;
 
 export interface RenewalStreamsHooks extends Omit<RenewalHooks, 'isCandidate'> {
   onOpened(stream: RenewalStream): void;
@@ -31,8 +31,8 @@ export class RenewalStreams {
 
   constructor(options: StreamOptions, hooks: RenewalStreamsHooks) {
     this.#options = options;
-    this.#main = this.#createFailover(options, hooks);
-    this.#spare = this.#createFailover({ ...options, rotation: options.rotation.fork() }, hooks);
+    this.#main = this.#createFailover(options, hooks, false);
+    this.#spare = this.#createFailover(options, hooks, true);
   }
 
   /** The main stream and its candidates. */
@@ -66,17 +66,25 @@ export class RenewalStreams {
     }
   }
 
-  #createFailover(options: StreamOptions, hooks: RenewalStreamsHooks): Failover<RenewalStream> {
+  #createFailover(options: StreamOptions, hooks: RenewalStreamsHooks, isSpare: boolean): Failover<RenewalStream> {
     const streamHooks: RenewalHooks = {
       ...hooks,
       isCandidate: (stream) => stream !== failover.current,
       onResponse(stream, renewal, response) {
-        failover.resetBackoff();
+        failover.resetBackoff(stream.link);
         hooks.onResponse(stream, renewal, response);
       },
     };
     const failover: Failover<RenewalStream> = new Failover(options, {
-      method: METHOD,
+      method: KEEP_ALIVE,
+      priority: isSpare ? 'optional' : 'keepalive',
+      rank: (connection) => {
+        const main = isSpare ? (this.#main.current ?? this.main[0])?.link : undefined;
+        if (main !== undefined && (connection === main.connection || connection.memberId === (main.memberId ?? null)))
+          return Infinity;
+        if (!connection.hasBulk) return 0;
+        return failover.all.some(({ link }) => link.state === 'congested') ? Infinity : 1;
+      },
       metadata: options.identity,
       create: (link) => new RenewalStream(link, streamHooks),
       onOpened(stream) {
@@ -105,14 +113,14 @@ export class RenewalStreams {
     const main = this.#main.current?.link;
     const spare = this.#spare.current?.link;
     if (main?.state !== 'serving' || spare?.state !== 'serving') return;
-    if (spare.heartbeat !== undefined && spare.heartbeat.memberId !== main.heartbeat?.memberId) {
+    if (spare.memberId !== undefined && spare.memberId !== main.memberId && spare.connection !== main.connection) {
       this.#spareTries = 0;
       return;
     }
     this.#spareTries += 1;
-    spare.fail({ kind: 'left', reason: 'the spare stream needs another member' });
+    spare.fail({ kind: 'left', reason: 'the spare stream needs another member', code: 'UNAVAILABLE' });
     if (this.#spareTries < SPARE_TRIES) return;
-    this.#nextSpareAt = this.#options.clock.now() + SPARE_RETRY_MS;
+    this.#nextSpareAt = this.#options.clock.now() + optionalPauseMs(SPARE_TRIES);
     this.#spare.stop();
   }
 }

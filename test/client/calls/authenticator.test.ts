@@ -1,8 +1,10 @@
 import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
 import { expect, it } from 'vitest';
 import { Authenticator, type Credentials } from '../../../client/calls/authenticator.js';
+import { ConnectionManager } from '../../../client/calls/failover/connection-manager.js';
 import { MemberRotation } from '../../../client/core/member-rotation.js';
 import type { CallStatus, Connection } from '../../../client/transport/transport.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 
@@ -19,7 +21,13 @@ function authenticator(credentials: Credentials, answers: ReadonlyMap<string, re
     },
     close: () => undefined,
   });
-  return new Authenticator(credentials, new MemberRotation([...answers.keys()], { below: () => 0 }), connectionTo);
+  const [clock, random] = [new VirtualClock(), { below: () => 0 }];
+  const rotation = new MemberRotation([...answers.keys()], random);
+  return new Authenticator(
+    credentials,
+    new ConnectionManager({ transport: { connect: connectionTo }, rotation, clock, random }),
+    clock,
+  );
 }
 
 it("the SDK's login tries the next member after a malformed response", async () => {

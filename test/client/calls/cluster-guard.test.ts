@@ -11,7 +11,7 @@ interface FakeMember {
   readonly state?: 'down' | 'silent' | 'slow' | 'leaderless' | 'withoutStatus' | 'otherUsers';
 }
 
-/** Members a:1 and b:1 that behave like etcd. The client requests a session at b:1, and then sends calls to a:1. */
+/** Members a:1 and b:1 that behave like etcd. The client starts at a:1. */
 class Setup {
   readonly clock = new VirtualClock();
   readonly calls: string[] = [];
@@ -26,7 +26,7 @@ class Setup {
   connect(): Promise<Client> {
     const transport = asEtcd({ connect: (address) => this.#connection(address === 'a:1' ? 'a' : 'b') });
     const options = { transport, clock: this.clock, random: { below: () => 0 }, logger: silentLogger };
-    return this.run(connect('b:1,a:1', options));
+    return this.run(connect('a:1,b:1', options));
   }
 
   async run<T>(work: Promise<T>): Promise<T> {
@@ -69,7 +69,7 @@ it('the client checks the cluster ID of each healthy endpoint once, while calls 
     await setup.run(kv.put('k', 'v'));
     await setup.clock.advance(4_000);
   }
-  expect(setup.calls.filter((call) => call.startsWith('Status'))).toEqual(['Status b', 'Status a']);
+  expect(setup.calls.filter((call) => call.startsWith('Status'))).toEqual(['Status a', 'Status b']);
 });
 
 it.each([

@@ -5,7 +5,6 @@ import { noTokens } from '../../../client/calls/authenticator.js';
 import { momentOf } from '../../../client/core/lease-deadline.js';
 import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../client/core/ids.js';
-import { StreamRotation } from '../../../client/core/stream-rotation.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { ScriptedMembers, type ScriptedStream } from '../scripted-streams.js';
 
@@ -34,8 +33,7 @@ async function lossesOf({
   const members = new ScriptedMembers();
   const losses: string[] = [];
   const keeper = new LeaseKeeper({
-    rotation: new StreamRotation(addresses, { below: () => 0 }),
-    connectionTo: (address) => members.connectionTo(address),
+    connections: members.manager(clock, addresses),
     tokens: noTokens,
     clock,
     random: { below: (bound) => bound - 1 },

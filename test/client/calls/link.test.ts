@@ -1,7 +1,6 @@
 import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
 import { describe, expect, it } from 'vitest';
 import { Link } from '../../../client/calls/failover/link.js';
-import { Connections } from '../../../client/transport/connections.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { ScriptedMembers } from '../scripted-streams.js';
 
@@ -9,10 +8,11 @@ function open(intervalMs = 250) {
   const clock = new VirtualClock();
   const process = clock.process();
   const members = new ScriptedMembers();
-  const connection = new Connections({ connect: (address) => members.connectionTo(address) }, clock).to('a:1');
+  const connections = members.manager(clock);
+  const connection = connections.to('a:1');
   const changes: string[] = [];
   const link: Link = new Link({
-    member: 'a:1',
+    connections,
     method: '/Service/Method',
     metadata: {},
     connection,

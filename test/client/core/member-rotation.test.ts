@@ -45,13 +45,6 @@ describe('SDK failover to members discovered from the cluster', () => {
     rotation.failed('c', 'refused');
     expect(rotation.current).toBe('a');
   });
-
-  it('shares the discovered addresses among all endpoint selectors of one client', () => {
-    const discovered = { addresses: [] };
-    const [one, other] = [new MemberRotation(['a'], first, discovered), new MemberRotation(['a'], first, discovered)];
-    one.learn(['b']);
-    expect(addressesTried(other, 2)).toEqual(['a', 'b']);
-  });
 });
 
 describe('in SDK failover, a sole configured endpoint (such as a load balancer)', () => {
@@ -60,27 +53,6 @@ describe('in SDK failover, a sole configured endpoint (such as a load balancer)'
     rotation.learn(['a', 'b']);
     rotation.answered('service');
     expect(addressesTried(rotation, 5)).toEqual(['service', 'service', 'a', 'b', 'service']);
-  });
-
-  it('alternates with the advertised member addresses while connections to it fail immediately', () => {
-    const rotation = new MemberRotation(['service'], first);
-    rotation.learn(['a', 'b']);
-    const tried = Array.from({ length: 7 }, () => {
-      const { current, isInterleaved } = rotation;
-      rotation.failed(current, 'failed', current === 'service');
-      return isInterleaved ? `${current} at once` : current;
-    });
-    expect(tried).toEqual(['service', 'a', 'service at once', 'b', 'service at once', 'a', 'service at once']);
-  });
-
-  it('keeps getting every other connection attempt even after one attempt on it has timed out', () => {
-    const rotation = new MemberRotation(['service'], first);
-    rotation.learn(['a', 'b', 'c']);
-    const tried = [true, false, false, false, false].map((isQuick) => {
-      rotation.failed(rotation.current, 'failed', isQuick);
-      return rotation.current;
-    });
-    expect(tried).toEqual(['a', 'service', 'b', 'service', 'c']);
   });
 
   it('is preferred over the advertised member addresses as soon as it responds again', () => {

@@ -255,13 +255,16 @@ describe('the load that a failover adds', () => {
   });
 
   it('includes no immediate move to the new leader from a member with many streams', async () => {
-    const { cluster, nodes, clock, gateway, bad } = await start('list', 'leader');
+    const { cluster, nodes, clock, gateway, client, bad } = await start('list', 'leader');
     await addStreams(cluster, bad);
     await cluster.run(nodes.leader()?.node.handOver() ?? expect.unreachable());
     const sessions = () => [...gateway.streams].filter(({ method }) => method === EXCHANGE).map(({ member }) => member);
     await clock.advance(2_500);
-    expect(sessions()).toEqual([bad]);
+    await cluster.run(client.kv.put('own', 'early'));
     await clock.advance(7_000);
+    expect(sessions()).toEqual([bad]);
+    await cluster.run(client.kv.put('own', 'late'));
+    await clock.advance(100);
     expect(sessions()).toEqual([`m${nodes.leader()?.node.id}:1`]);
   });
 });

@@ -10,7 +10,7 @@ import {
   type ChannelSettings,
   DIAL_TIMEOUT_MS,
   DIALS_MAX,
-  RESOLVE_TIMEOUT_MS,
+  QUEUE_TIMEOUT_MS,
 } from '../../../client/transport/grpc-channel.js';
 import { GrpcConnection } from '../../../client/transport/grpc-connection.js';
 import { TlsCredentials, TlsMaterial } from '../../../client/transport/tls-credentials.js';
@@ -63,16 +63,18 @@ it.each([
   ['HTTP/2', credentials.createInsecure()],
   ['TLS', new TlsCredentials(new TlsMaterial({}, silentLogger), 'member.test:1')],
 ])(
-  'GrpcTransport times out a stalled %s handshake, and retries with a longer timeout',
+  'GrpcTransport leaves a slow %s handshake open for 20 s, although a unary call gives up sooner',
   async (_, channelCredentials) => {
-    const { clock, call, sockets } = setUp(await portThatStaysSilent(), { credentials: channelCredentials });
-    for (const [attempt, timeoutMs] of [3_000, 4_000].entries()) {
-      const status = call();
-      await expect.poll(() => sockets()[attempt]?.connecting).toBe(false);
-      await clock.advance(timeoutMs);
-      expect((await status).text).toBe(`no answer within ${timeoutMs} ms (handshake)`);
-      expect(sockets()[attempt]?.destroyed).toBe(true);
-    }
+    const { clock, connection, call, sockets } = setUp(await portThatStaysSilent(), {
+      credentials: channelCredentials,
+    });
+    const stream = new Promise((onEnd) => void connection.stream('/any/Stream', {}, { onMessage: onEnd, onEnd }));
+    expect(await call()).toEqual({ name: 'UNAVAILABLE', text: 'no answer within 3000 ms (handshake)', wasSent: false });
+    await clock.advance(QUEUE_TIMEOUT_MS - 1);
+    expect([connection.phase, sockets()[0]?.destroyed]).toEqual(['handshaking', false]);
+    await clock.advance(1);
+    expect(await stream).toMatchObject({ text: 'no answer within 20000 ms (handshake)' });
+    expect([connection.phase, sockets()[0]?.destroyed]).toEqual(['closed', true]);
   },
 );
 
@@ -89,7 +91,7 @@ it('GrpcTransport times out a DNS lookup that hangs', async () => {
   const { lookup, clock, call } = setUp(1);
   lookup.mockReturnValue(new Promise(() => undefined));
   const status = call();
-  await clock.advance(RESOLVE_TIMEOUT_MS);
+  await clock.advance(QUEUE_TIMEOUT_MS);
   expect((await status).text).toBe('no answer within 20000 ms (name resolution)');
 });
 

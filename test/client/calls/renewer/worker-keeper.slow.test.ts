@@ -9,7 +9,7 @@ import { WorkerKeeper } from '../../../../client/calls/renewer/worker-keeper.js'
 describe('lease renewal in a worker thread', () => {
   const keeper = new WorkerKeeper(
     { addresses: ['127.0.0.1:1'], tls: undefined, auth: undefined, proxy: undefined, identity: {} },
-    {},
+    { fallbackMember: undefined },
     systemClock,
     silentLogger,
   );

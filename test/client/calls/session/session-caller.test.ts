@@ -9,6 +9,7 @@ import type { Protocol } from '../../../../client/calls/session/exchange.js';
 import { SessionCaller } from '../../../../client/calls/session/session-caller.js';
 import { leaseId, revision } from '../../../../client/core/ids.js';
 import { LoadControl } from '../../../../client/core/load-control.js';
+import { ConnectionManager } from '../../../../client/calls/failover/connection-manager.js';
 import { MemberRotation } from '../../../../client/core/member-rotation.js';
 import { MemberTime } from '../../../../client/core/member-time.js';
 import { isQuorateError, type QuorateError } from '../../../../client/core/quorate-error.js';
@@ -64,6 +65,12 @@ class Setup {
         renewals: {},
         rotation: this.rotation,
         connectionTo: (address) => this.cluster.connect(address),
+        connections: new ConnectionManager({
+          transport: this.cluster,
+          rotation: this.rotation,
+          clock: this.clock,
+          random,
+        }),
         tokens: noTokens,
         namespaceLength: 0,
         timeoutMs: 5_000,

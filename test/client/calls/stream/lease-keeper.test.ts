@@ -5,7 +5,6 @@ import { QuorateError } from '../../../../client/core/quorate-error.js';
 import { momentOf } from '../../../../client/core/lease-deadline.js';
 import { LeaseKeeper } from '../../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../../client/core/ids.js';
-import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 import { ScriptedMembers, type ScriptedStream } from '../../scripted-streams.js';
 
@@ -30,8 +29,7 @@ class Setup {
   loginError: QuorateError | undefined;
   token: string | undefined;
   readonly keeper = new LeaseKeeper({
-    rotation: new StreamRotation(['a:1', 'b:1'], { below: () => 0 }),
-    connectionTo: (address) => this.members.connectionTo(address),
+    connections: this.members.manager(this.clock),
     tokens: {
       metadata: (): Record<string, string> => (this.token === undefined ? {} : { token: this.token }),
       refresh: async () => {
@@ -262,11 +260,13 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
   it('is reported as lost before the grace period ends if every reconnect fails', async () => {
     const { setup, lease } = await renewed('1.1');
     for (let attempt = 0; attempt < 45; attempt += 1) {
-      expect([lease.state, setup.members.last.isOver]).toEqual(['held', false]);
+      expect(lease.state).toBe('held');
       setup.members.last.end();
       await setup.clock.advance(10);
     }
     expect(setup.events.at(-1)).toBe('452 1 lost');
+    expect(setup.members.streams.length).toBeGreaterThan(10);
+    expect(setup.members.streams.length).toBeLessThan(20);
   });
 
   it('skips an unresponsive member when it reconnects, and is renewed within the grace period', async () => {

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../../client/calls/authenticator.js';
 import { ObserveStream } from '../../../../client/calls/stream/observe-stream.js';
 import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
-import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 import { ScriptedMembers } from '../../scripted-streams.js';
@@ -14,8 +13,7 @@ class Setup {
   readonly openStreams = new OpenStreams();
   refresh = (): Promise<void> => Promise.resolve();
   readonly stream = new ObserveStream(Buffer.from('n'), {
-    rotation: new StreamRotation(['a:1', 'b:1'], { below: () => 0 }),
-    connectionTo: (address) => this.members.connectionTo(address),
+    connections: this.members.manager(this.clock),
     tokens: { ...noTokens, refresh: () => this.refresh() },
     clock: this.clock,
     random: { below: () => 0 },

@@ -6,7 +6,6 @@ import type { WatchNotification, WatchFeed } from '../../../../client/calls/stre
 import { WatchStream } from '../../../../client/calls/stream/watch-stream.js';
 import { History } from '../../../../client/calls/history.js';
 import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
-import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { type Revision, revision } from '../../../../client/core/ids.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
 import { createDeferred } from '../../../../common/deferred.js';
@@ -33,8 +32,7 @@ class Setup {
 
   constructor(from?: number) {
     this.stream = new WatchStream({
-      rotation: new StreamRotation(['a:1', 'b:1'], { below: () => 0 }),
-      connectionTo: (address) => this.members.connectionTo(address),
+      connections: this.members.manager(this.clock),
       tokens: { ...noTokens, refresh: () => this.refresh() },
       namespace: namespaceFrom('ns/'),
       clock: this.clock,

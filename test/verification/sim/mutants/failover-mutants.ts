@@ -1,12 +1,14 @@
 /** Mutants of the SDK's liveness rule and failover. */
-import { failoverWith } from './focus.js';
+import { failoverWith, fleetWith } from './focus.js';
 import type { FocusedMutant } from './mutant.js';
 
 const FAILOVER = 'client/calls/failover/failover.ts';
 const LINK = 'client/calls/failover/link.ts';
-const PACE = 'client/core/search-pace.ts';
+const POLICY = 'client/core/connection-policy.ts';
+const MANAGER = 'client/calls/failover/connection-manager.ts';
 const RENEWALS = 'client/calls/stream/renewal-streams.ts';
 const BAD_MEMBER_TEST = 'test/client/failover/bad-member.slow.test.ts';
+const MANAGER_TEST = 'test/client/failover/connection-manager.test.ts';
 
 export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {
@@ -32,20 +34,26 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('cut', 'follower'),
     hazard: 'Behind one address, each new stream reaches the bad member again.',
     replacements: [
-      { file: FAILOVER, find: 'for (const { link } of this.#all) link.connection.pooled?.retire();', replace: '' },
+      { file: MANAGER, find: ': this.#dial(step.address, step.cost)', replace: ': this.to(step.address)' },
     ],
   },
   {
     name: 'failover waits for each dial',
     focus: failoverWith('freeze', 'follower'),
     hazard: 'A dial that reaches the bad member again costs a whole timeout.',
-    replacements: [{ file: PACE, find: 'factor === 1 ? stepMs :', replace: 'factor === 1 ? 3_000 :' }],
+    replacements: [
+      {
+        file: POLICY,
+        find: 'Math.min(PATIENCE_MS, delayMsMax, hadHeartbeats === true ? this.#intervalMs : Infinity)',
+        replace: 'Math.min(3_000, delayMsMax, hadHeartbeats === true ? 3_000 : Infinity)',
+      },
+    ],
   },
   {
     name: 'failover does not back off',
     focus: failoverWith('no quorum'),
     hazard: 'Clients flood a cluster that has lost its quorum with connections.',
-    replacements: [{ file: PACE, find: 'return factor === 1 ?', replace: 'return factor >= 1 ?' }],
+    replacements: [{ file: POLICY, find: 'DELAY_MS_MAX = 8_000', replace: 'DELAY_MS_MAX = 250' }],
   },
   {
     name: 'failover closes the old stream first',
@@ -54,8 +62,8 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       {
         file: FAILOVER,
-        find: 'this.#pace.dialed(this.#waitingSince, isOutage);',
-        replace: 'this.#pace.dialed(this.#waitingSince, isOutage);\n    this.#remove(this.#current);',
+        find: '    this.#makeRoom();',
+        replace: '    this.#makeRoom();\n    this.#remove(this.#current);',
       },
     ],
   },
@@ -64,7 +72,11 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('no quorum'),
     hazard: 'Every search leaves connections open.',
     replacements: [
-      { file: FAILOVER, find: 'if (owner !== current && owner !== this.#wanted)', replace: 'if (owner.link.isClosed)' },
+      {
+        file: FAILOVER,
+        find: 'if (owner !== this.#current && owner !== this.#wanted)',
+        replace: 'if (owner.link.isClosed)',
+      },
     ],
   },
   {
@@ -114,33 +126,26 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     name: 'failover accepts a spare stream to the same member',
     focus: failoverWith('crash', 'leader'),
     hazard: 'The crash of one member breaks both streams of a bound lease.',
-    replacements: [{ file: RENEWALS, find: ' && spare.heartbeat.memberId !== main.heartbeat?.memberId', replace: '' }],
+    replacements: [
+      {
+        file: RENEWALS,
+        find: ' && spare.memberId !== main.memberId && spare.connection !== main.connection',
+        replace: '',
+      },
+    ],
   },
   {
     name: 'failover leaves a balancer after one refusal',
     focus: failoverWith('crash', 'follower'),
     hazard: 'A client dials only advertised addresses that it cannot reach.',
-    replacements: [
-      {
-        file: FAILOVER,
-        find: 'rotation.addresses.length > 1 || this.#all.length === 0',
-        replace: 'rotation.addresses.length > 0',
-      },
-      { file: FAILOVER, find: ' && rotation.isInterleaved !== true', replace: '' },
-    ],
+    replacements: [{ file: POLICY, find: '? [...configured, ...advertised] :', replace: '? advertised :' }],
   },
   {
     name: 'failover keeps no stream during a long election',
     focus: failoverWith('no quorum'),
     test: { file: BAD_MEMBER_TEST, title: 'continues as soon as two members elect' },
     hazard: 'A client notices the new leader only after its backoff.',
-    replacements: [
-      {
-        file: FAILOVER,
-        find: 'if (!this.#isDuplicate(link) && !this.#all.some(isServing))',
-        replace: 'if (this.#all.length < 0)',
-      },
-    ],
+    replacements: [{ file: FAILOVER, find: "this.open(connection, 'repeat');", replace: 'connection.retire();' }],
   },
   {
     name: 'failover accepts heartbeats instead of responses',
@@ -156,9 +161,9 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     hazard: 'A new client times out if its balancer chooses a frozen member.',
     replacements: [
       {
-        file: 'client/calls/first-login.ts',
-        find: '(silent.bytesReceived ?? 0) > 0',
-        replace: '(silent.bytesReceived ?? 0) >= 0',
+        file: 'client/calls/authenticator.ts',
+        find: 'if (endpoint === undefined) timer.set(startedAt + PATIENCE_MS);',
+        replace: '',
       },
     ],
   },
@@ -171,7 +176,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
       {
         file: 'client/calls/guard/guarded-connection.ts',
         find: ' && guard.sessions.size === 0) guard.failed(this.#inner)',
-        replace: ') void guard.verify(this.#address, this.#inner, 1_000)',
+        replace: ') void guard.verify(this.#inner, 1_000)',
       },
     ],
   },
@@ -180,44 +185,46 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('freeze', 'follower'),
     test: { file: BAD_MEMBER_TEST, title: 'finds the majority behind an endpoint' },
     hazard: 'A client stays with a minority after a long outage.',
-    replacements: [{ file: FAILOVER, find: 'return untried ?? current;', replace: 'return current;' }],
+    replacements: [
+      { file: POLICY, find: ' || triedAt(a) - triedAt(b) || 0', replace: ' || 0 * triedAt(a) || a.localeCompare(b)' },
+    ],
   },
   {
     name: 'failover waits for stale addresses before it retries a balancer',
     focus: failoverWith('crash', 'follower'),
     test: { file: 'test/client/calls/own-cluster.slow.test.ts', title: 'when its cluster returns after' },
     hazard: 'A client works again many seconds after its cluster.',
-    replacements: [{ file: FAILOVER, find: 'this.#retryRefusingEndpoint();', replace: '' }],
+    replacements: [{ file: POLICY, find: '(isRefusing && !all', replace: '(isRefusing && all.length < 0 && !all' }],
   },
   {
-    name: 'failover herd: keepalives borrow no connection',
+    name: 'failover herd: streams use no established connection',
     focus: failoverWith('freeze', 'follower'),
     test: { file: BAD_MEMBER_TEST, title: 'freezes and the client knows all members' },
     hazard: 'Lease renewals wait until a member has accepted thousands of new connections.',
-    replacements: [{ file: FAILOVER, find: 'borrowed = mayBorrow ?', replace: 'borrowed = mayBorrow && false ?' }],
+    replacements: [
+      { file: POLICY, find: '(one.hasLinks || addresses.includes(one.address))', replace: 'isDialing(one)' },
+    ],
   },
   {
     name: 'failover herd: all clients move to the leader at once',
     focus: failoverWith('freeze', 'leader'),
     test: { file: BAD_MEMBER_TEST, title: 'includes no immediate move' },
     hazard: 'The moves overload a new leader just when leases must be renewed.',
-    replacements: [
-      { file: 'client/calls/session/leader.ts', find: 'SPREAD_INTERVALS = 4', replace: 'SPREAD_INTERVALS = 0' },
-    ],
+    replacements: [{ file: 'client/calls/session/leader.ts', find: 'SPREAD_FACTOR = 4', replace: 'SPREAD_FACTOR = 0' }],
   },
   {
     name: 'failover herd: all clients dial during an election',
     focus: failoverWith('freeze', 'leader'),
     test: { file: BAD_MEMBER_TEST, title: 'includes no immediate dial' },
     hazard: 'The connections of thousands of clients slow down the election.',
-    replacements: [{ file: FAILOVER, find: '(isReported ? this.#pace.spreadMs : 0)', replace: '0' }],
+    replacements: [{ file: POLICY, find: 'Math.min(delayMsMax, this.spreadMs)', replace: 'Math.min(delayMsMax, 0)' }],
   },
   {
     name: 'failover herd: first dial has no minimum delay',
     focus: failoverWith('freeze', 'leader'),
-    test: { file: 'test/client/core/search-pace.test.ts', title: 'spreads the first dial' },
+    test: { file: MANAGER_TEST, title: 'spreads the first dial' },
     hazard: 'Some clients of a busy member dial before the election can end.',
-    replacements: [{ file: PACE, find: '(1 + this.#drawJitter())', replace: 'this.#drawJitter()' }],
+    replacements: [{ file: POLICY, find: '(1 + this.#jitter)', replace: 'this.#jitter' }],
   },
   {
     name: 'failover herd: a stall extends the silence checks',
@@ -225,5 +232,23 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     test: { file: 'test/client/calls/link.test.ts', title: 'detects silence without extra delay' },
     hazard: 'An overloaded client leaves a frozen member too late to renew its leases.',
     replacements: [{ file: LINK, find: 'clock.now() + checkMs, 0)', replace: 'clock.now() + checkMs)' }],
+  },
+  {
+    name: 'failover fleet: clients dial beside every slow handshake',
+    focus: fleetWith({ fault: 'disconnect', route: 'one address', rate: 1 }),
+    hazard: 'Further connections queue up behind the first ones.',
+    replacements: [
+      {
+        file: POLICY,
+        find: "health === 'handshaking' && !this.#silent.has(address)",
+        replace: "health === 'handshaking' && address === ''",
+      },
+    ],
+  },
+  {
+    name: 'failover fleet: clients abandon slow handshakes',
+    focus: fleetWith({ fault: 'disconnect', clients: 24, rate: 1 }),
+    hazard: 'Members spend their time on connections whose clients have gone.',
+    replacements: [{ file: LINK, find: "this.connection.phase === 'handshaking'", replace: 'false' }],
   },
 ];

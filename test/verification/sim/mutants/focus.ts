@@ -1,5 +1,6 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
+import { drawFleet, FLEET_SEEDS, type FleetScenario } from '../plan/draw-fleet.js';
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.js';
 import { drawOverload, OVERLOAD_SEEDS, type OverloadScenario } from '../plan/draw-overload.js';
@@ -86,6 +87,10 @@ export function lockDrillWith(wanted: Partial<Scenario>, from: number = LOCK_DRI
 
 export function overloadWith(wanted: Partial<OverloadScenario>): Focus {
   return drillWith(drawOverload, wanted, OVERLOAD_SEEDS.from);
+}
+
+export function fleetWith(wanted: Partial<FleetScenario>): Focus {
+  return drillWith(drawFleet, wanted, FLEET_SEEDS.from);
 }
 
 function drillWith<Drill>(draw: (seed: number) => Drill, wanted: Partial<Drill>, from: number): Focus {

@@ -1,0 +1,37 @@
+/** Assembles the connections, the login and the cluster guard, for a client and for its renewer thread. */
+import { MemberRotation } from '../core/member-rotation.js';
+import type { Connection } from '../transport/transport.js';
+import { Authenticator, type Credentials, noTokens } from './authenticator.js';
+import type { CallerOptions } from './caller.js';
+import { ConnectionManager, type ConnectionManagerOptions } from './failover/connection-manager.js';
+import { ClusterGuard, type ClusterGuardDeps } from './guard/cluster-guard.js';
+import { GuardedConnection } from './guard/guarded-connection.js';
+import { probe } from './guard/probe.js';
+
+type Options = Pick<ConnectionManagerOptions, 'transport' | 'clock' | 'random'> &
+  Pick<ClusterGuardDeps, 'endpoints' | 'logger' | 'isPassive'> & { readonly auth: Credentials | undefined };
+
+export interface Connectivity extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'tokens'> {
+  readonly connections: ConnectionManager;
+  readonly authenticator: Authenticator | undefined;
+  /** Undefined if the transport can reach only one cluster. */
+  readonly guard: ClusterGuard | undefined;
+}
+
+export function createConnectivity(options: Options): Connectivity {
+  const { transport, endpoints, auth, clock, random } = options;
+  const rotation = new MemberRotation(endpoints, random);
+  const connections: ConnectionManager = new ConnectionManager({
+    ...options,
+    rotation,
+    guarded: (connection) => (guard ? new GuardedConnection(guard, connection) : connection),
+  });
+  const authenticator = auth && new Authenticator(auth, connections, clock);
+  const tokens = authenticator ?? noTokens;
+  const guard =
+    transport.isSingleCluster === true
+      ? undefined
+      : new ClusterGuard({ ...options, rotation, connections, probe: (one) => probe({ tokens, auth }, one) });
+  const connectionTo = (address: string): Connection => connections.guarded(connections.to(address));
+  return { connections, rotation, connectionTo, authenticator, tokens, guard };
+}

@@ -1,0 +1,180 @@
+/** Owns all connections of a client, and gives them to the streams that search for a member, as ConnectionPolicy decides. */
+import { byHealth, ConnectionPolicy, isDialing, PATIENCE_MS, type Search } from '../../core/connection-policy.js';
+import type { MemberRotation } from '../../core/member-rotation.js';
+import type { Clock } from '../../lib/clock.js';
+import type { Random } from '../../lib/random.js';
+import type { Connection, Transport } from '../../transport/transport.js';
+import { ManagedConnection } from './managed-connection.js';
+import { PatientTimer } from './patient-timer.js';
+
+/** A stream that needs a connection. */
+export interface Seeker {
+  /** Keepalives get a new connection first. The client counts as served while only `optional` seekers search. */
+  readonly priority: 'keepalive' | 'normal' | 'optional';
+  /** Returns undefined if the seeker needs no further connection. */
+  search(): Search<ManagedConnection> | undefined;
+  open(connection: ManagedConnection): void;
+}
+
+export interface ConnectionManagerOptions {
+  readonly transport: Transport;
+  readonly rotation: MemberRotation;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Adds the cluster guard to a connection. */
+  readonly guarded?: (connection: ManagedConnection) => Connection;
+}
+
+export class ConnectionManager {
+  readonly policy: ConnectionPolicy;
+  readonly rotation: MemberRotation;
+  readonly guarded: (connection: ManagedConnection) => Connection;
+  readonly #options: ConnectionManagerOptions;
+  readonly #timer: PatientTimer;
+  readonly #seekers = new Set<Seeker>();
+  /** The last event of each connection, because all streams of a connection report the same event. */
+  readonly #reported = new WeakMap<ManagedConnection, 'succeeded' | 'lost'>();
+  /** The open connections, oldest first. */
+  #connections: readonly ManagedConnection[] = [];
+  #expectsHeartbeats = false;
+  #isClosed = false;
+
+  constructor(options: ConnectionManagerOptions) {
+    this.#options = options;
+    this.rotation = options.rotation;
+    this.guarded = options.guarded ?? ((connection) => connection);
+    this.policy = new ConnectionPolicy(options.rotation, options.random);
+    this.#timer = new PatientTimer(options.clock, () => this.#serveAll());
+  }
+
+  /** Whether no stream lacks a serving member, so that the client may dial for an optimization or a probe. */
+  get isServed(): boolean {
+    for (const { priority } of this.#seekers) if (priority !== 'optional') return false;
+    return true;
+  }
+
+  /** Sets whether heartbeats check the connections. If they turn out not to, new connections rely on the transport. */
+  expectHeartbeats(isExpected: boolean): void {
+    if (this.#expectsHeartbeats && !isExpected) for (const connection of this.#connections) connection.retire();
+    this.#expectsHeartbeats = isExpected;
+  }
+
+  /** Returns the best connection to `address`, for a call that has chosen its member. */
+  to(address: string): ManagedConnection {
+    const open = this.#openTo(address);
+    const best = open.find((one) => !one.isSuspect || one.phase !== 'handshaking');
+    // Behind a load balancer, a stalled handshake may have reached a frozen member. The oldest one is left to finish.
+    if (best === undefined) for (const one of open.slice(1)) if (one.calls === 0) one.retire();
+    return best ?? this.#dial(address, 0);
+  }
+
+  /** Returns whether a call on `connection` has reached a member that is not known to be bad. */
+  isLive({ phase, health, address }: ManagedConnection): boolean {
+    return phase === 'established' && health !== 'failing' && !this.policy.hasSilentMember(address);
+  }
+
+  /** Returns the next connection for `search`, or undefined if the search must wait. */
+  take(search: Search<ManagedConnection> | undefined): ManagedConnection | undefined {
+    const now = this.#options.clock.now();
+    const step = search && this.policy.next(search, this.#connections, now);
+    if (step === undefined || step.at > now) return undefined;
+    return 'connection' in step ? step.connection : this.#dial(step.address, step.cost);
+  }
+
+  /** Schedules the next step for `seeker`, whose search may have started, changed or ended. */
+  update(seeker: Seeker): void {
+    const now = this.#options.clock.now();
+    const search = this.#isClosed ? undefined : seeker.search();
+    if (search !== undefined) {
+      this.#seekers.add(seeker);
+      if (this.#timer.dueAt > now) this.#schedule(search, now);
+    } else if (this.#seekers.delete(seeker) && this.#seekers.size === 0) this.#timer.stop();
+    if (this.isServed) this.policy.served(now);
+  }
+
+  /** Records a successful request, so that the loss of `connection` is followed by a dial at once. */
+  succeeded(connection: ManagedConnection): void {
+    if (this.#reported.has(connection)) return;
+    this.#reported.set(connection, 'succeeded');
+    this.policy.succeeded(connection.address);
+  }
+
+  lost(connection: ManagedConnection, reason: string): void {
+    if (this.#reported.get(connection) !== 'lost') {
+      // A connection outlives its streams' timeouts while it waits for DNS.
+      if (connection.phase !== 'resolving') this.#reported.set(connection, 'lost');
+      this.rotation.failed(connection.address, reason);
+      this.policy.lost(connection.address, connection.hasServed, this.#options.clock.now());
+    }
+    connection.retire();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer.stop();
+    for (const connection of this.#connections) this.#close(connection);
+  }
+
+  /** No event reports the progress of a handshake, so a search is checked at least once per PATIENCE_MS. */
+  #schedule(search: Search<ManagedConnection>, now: number): void {
+    const at = Math.min(now + PATIENCE_MS, this.policy.next(search, this.#connections, now)?.at ?? Infinity);
+    if (at <= now) this.#timer.set(now, 0);
+    else if (at < this.#timer.dueAt) this.#timer.set(at);
+  }
+
+  #serveAll(): void {
+    const all = [...this.#seekers];
+    const keepalives = all.filter(({ priority }) => priority === 'keepalive');
+    for (const seeker of new Set([...keepalives, ...all])) {
+      const connection = this.take(seeker.search());
+      if (connection !== undefined) seeker.open(connection);
+    }
+    for (const seeker of all) this.update(seeker);
+  }
+
+  #dial(address: string, cost: number): ManagedConnection {
+    const { transport, clock } = this.#options;
+    const connection = new ManagedConnection(
+      address,
+      transport.connect(address, { expectsHeartbeats: this.#expectsHeartbeats }),
+      {
+        clock,
+        onLink: (state, heartbeat) => this.policy.observed(address, state, heartbeat?.intervalMs, clock.now()),
+        onChange: () => {
+          this.#closeUnused(address);
+          for (const seeker of this.#seekers) this.update(seeker);
+        },
+      },
+    );
+    this.#connections = [...this.#connections, connection];
+    this.policy.dialed({ address, cost }, clock.now());
+    // A retry can still arrive after `close`. Give it a closed connection, so that it fails.
+    if (this.#isClosed) this.#close(connection);
+    return connection;
+  }
+
+  /** Returns the connections to `address`, best first. Calls must not follow the keepalives that have left bulk data. */
+  #openTo(address: string): readonly ManagedConnection[] {
+    const bulk = ({ hasBulk, health }: ManagedConnection): number =>
+      Number(hasBulk && (health === 'serving' || health === 'idle'));
+    return this.#connections
+      .filter((one) => one.address === address && !one.isRetired)
+      .sort((a, b) => bulk(b) - bulk(a) || byHealth(a, b));
+  }
+
+  /** Of the connections without calls, an address keeps its best one, and one without bulk data for keepalives. */
+  #closeUnused(address: string): void {
+    const open = this.#openTo(address);
+    const [best] = open;
+    const kept =
+      best !== undefined && isDialing(best) ? open.filter(isDialing) : [best, open.find((one) => !one.hasBulk)];
+    for (const one of this.#connections)
+      if (one.address === address && one.calls === 0 && !kept.includes(one)) this.#close(one);
+  }
+
+  #close(connection: ManagedConnection): void {
+    if (!this.#connections.includes(connection)) return;
+    this.#connections = this.#connections.filter((one) => one !== connection);
+    connection.close();
+  }
+}

@@ -1,0 +1,174 @@
+/** A connection of the ConnectionManager, with what the client knows about it. */
+import { type ConnectionFacts, type Health, type LinkState, PATIENCE_MS } from '../../core/connection-policy.js';
+import type { Clock } from '../../lib/clock.js';
+import type {
+  CallStatus,
+  Connection,
+  Metadata,
+  Stream,
+  StreamHandler,
+  UnaryDone,
+  UnaryOptions,
+} from '../../transport/transport.js';
+import type { Heartbeat } from '../../wire/heartbeat-wire.js';
+import { KEEP_ALIVE } from '../../wire/lease-wire.js';
+import { classifyStatus } from '../call-faults.js';
+import { STALL_MS } from './patient-timer.js';
+
+/** A slow unary call that ends with one of these statuses suggests a bad member. */
+const STALLED_STATUSES: ReadonlySet<string> = new Set(['DEADLINE_EXCEEDED', 'UNAVAILABLE', 'CANCELLED']);
+/** A connection that carries this many bytes within PATIENCE_MS could delay keepalives. */
+const BULK_BYTES = 64 * 1024;
+/** Upper bounds of what gRPC, HTTP/2 and TLS add to a message: a number of bytes, and a share of its size. */
+const FRAMING_BYTES = 128;
+const FRAMING_SHARE = 0.01;
+
+export interface ConnectionHooks {
+  readonly clock: Clock;
+  onLink(state: LinkState, heartbeat: Heartbeat | undefined): void;
+  /** Called when the connection may have become usable, unusable or unused. */
+  onChange(): void;
+}
+
+export class ManagedConnection implements Connection, ConnectionFacts {
+  readonly address: string;
+  /** Called once when the connection starts to carry bulk data. */
+  readonly bulkListeners = new Set<() => void>();
+  /** The member of the latest heartbeat. */
+  memberId: bigint | undefined;
+  /** Whether a link has received a response from the client's cluster. */
+  hasServed = false;
+  hasBulk = false;
+  isRetired = false;
+  /** Whether the last link or call has ended without a timely response. */
+  isSuspect = false;
+  calls = 0;
+  /** The part of `bytesReceived` that complete messages account for, at most. */
+  deliveredBytes = 0;
+  readonly #inner: Connection;
+  readonly #hooks: ConnectionHooks;
+  /** The number of links in each state. */
+  readonly #links = { serving: 0, congested: 0, overdue: 0, lagging: 0, opening: 0, leaderless: 0, silent: 0 };
+  #hasResponded = false;
+  #recent = { bytes: 0, since: -Infinity };
+
+  constructor(address: string, inner: Connection, hooks: ConnectionHooks) {
+    this.address = address;
+    this.#inner = inner;
+    this.#hooks = hooks;
+  }
+
+  get bytesReceived(): number {
+    return this.#inner.bytesReceived ?? 0;
+  }
+
+  /** Follows from the responses if the transport does not report it. */
+  get phase(): NonNullable<Connection['phase']> {
+    if (this.#inner.isResolving === true) return 'resolving';
+    return this.#inner.phase ?? (this.#hasResponded || this.bytesReceived > 0 ? 'established' : 'connecting');
+  }
+
+  get health(): Health {
+    const { phase } = this;
+    const { serving, congested, overdue, lagging, leaderless, silent } = this.#links;
+    if (this.isRetired || phase === 'closed' || silent > 0) return 'unusable';
+    if (phase !== 'established') return phase;
+    if (!this.#hasResponded && this.calls > 0) return 'handshaking';
+    if (overdue + lagging + leaderless > 0 || this.isSuspect) return 'failing';
+    return serving + congested > 0 ? 'serving' : 'idle';
+  }
+
+  get hasLinks(): boolean {
+    return Object.values(this.#links).some((count) => count > 0);
+  }
+
+  /** Records a link's change of state. `from` is undefined for a new link, and `to` for a closed one. */
+  report(from: LinkState | undefined, to: LinkState | undefined, heartbeat: Heartbeat | undefined): void {
+    const before = this.health;
+    if (from !== undefined) this.#links[from] -= 1;
+    if (to !== undefined) this.#links[to] += 1;
+    this.memberId = heartbeat?.memberId ?? this.memberId;
+    this.#hooks.onLink(to ?? from ?? 'opening', heartbeat);
+    if (this.health !== before) this.#hooks.onChange();
+  }
+
+  /** Counts bytes in either direction. */
+  carried(bytes: number): void {
+    if (this.hasBulk) return;
+    const now = this.#hooks.clock.now();
+    if (now - this.#recent.since >= PATIENCE_MS) this.#recent = { bytes: 0, since: now };
+    this.#recent.bytes += bytes;
+    this.hasBulk = this.#recent.bytes >= BULK_BYTES;
+    if (this.hasBulk) for (const listener of [...this.bulkListeners]) listener();
+  }
+
+  /** Returns whether `status` has ended the connection, as opposed to one call that a member or proxy has refused. */
+  isLostWith(status: CallStatus): boolean {
+    return this.#inner.phase === undefined ? isUnanswered(status) : this.phase !== 'established';
+  }
+
+  unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
+    const { clock } = this.#hooks;
+    const stalledAt = clock.now() + PATIENCE_MS - STALL_MS;
+    const release = this.hold();
+    this.carried(request.length);
+    return this.#inner.unary(method, request, options, (status, response) => {
+      if (!isUnanswered(status)) this.#received(response?.length ?? 0);
+      const isStalled = STALLED_STATUSES.has(status.name) && clock.now() >= stalledAt;
+      // Heartbeats show more about the member than a slow call does.
+      if (isStalled && status.wasSent && (this.health !== 'serving' || this.memberId === undefined)) this.retire();
+      else this.isSuspect ||= isStalled;
+      done(status, response);
+      release();
+    });
+  }
+
+  stream(method: string, metadata: Metadata, handler: StreamHandler): Stream {
+    const release = this.hold();
+    return this.#inner.stream(method, metadata, {
+      onMessage: (bytes) => {
+        this.#received(bytes.length, method !== KEEP_ALIVE);
+        handler.onMessage(bytes);
+      },
+      onEnd: (status) => {
+        this.#hasResponded ||= !this.isLostWith(status) && status.name !== 'CANCELLED';
+        handler.onEnd(status);
+        release();
+      },
+    });
+  }
+
+  /** Gives later calls another connection, and closes this one after its last call. */
+  retire(): void {
+    // A new connection would only queue another DNS lookup behind the slow one.
+    if (this.isRetired || this.phase === 'resolving') return;
+    this.isRetired = true;
+    this.#hooks.onChange();
+  }
+
+  /** Keeps the connection open, even if it is retired, until the returned function is called. */
+  hold(): () => void {
+    this.calls += 1;
+    return () => {
+      this.calls -= 1;
+      if (this.calls === 0) this.#hooks.onChange();
+    };
+  }
+
+  close(): void {
+    this.isRetired = true;
+    this.#inner.close();
+  }
+
+  #received(bytes: number, mayBeBulk = true): void {
+    [this.#hasResponded, this.isSuspect] = [true, false];
+    this.deliveredBytes += bytes * (1 + FRAMING_SHARE) + FRAMING_BYTES;
+    if (mayBeBulk) this.carried(bytes);
+  }
+}
+
+function isUnanswered(status: CallStatus): boolean {
+  if (status.name === 'OK' || status.quorateCode !== undefined) return false;
+  const { code } = classifyStatus(status);
+  return code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED';
+}

@@ -1,0 +1,292 @@
+/**
+ * Decides which connection a stream tries next, and when the client dials. `ConnectionManager` reports the events and
+ * performs the steps. docs/adr/0048-one-connection-manager.md gives the reasons.
+ */
+import { HEARTBEAT_MS } from '#common/heartbeats.js';
+import type { Random } from '../lib/random.js';
+import { ReconnectBackoff, shortened } from './backoff.js';
+import type { MemberRotation } from './member-rotation.js';
+
+/** The wait for a member that may only be slow. After the loss of a member, streams wait one heartbeat interval. */
+export const PATIENCE_MS = 1_000;
+/** The longest delay between two dials, unless a handshake is in progress. */
+const DELAY_MS_MAX = 8_000;
+/** This long after its recovery, the client forgets a failure. The backoff thus continues across short recoveries. */
+const CALM_MS = 10_000;
+/** The delays grow once this budget is spent. Until then, a load balancer may just have chosen the bad member again. */
+const DIAL_BUDGET = 5;
+const GROWTH = 1.5;
+/** The cost of a dial that is unlikely to help, because most members fail or a handshake is in progress. */
+const UNLIKELY_COST = 4;
+const HANDSHAKES_MAX = 4;
+
+/**
+ * The state of one gRPC stream. The member reports `serving`, `leaderless` and `lagging`.
+ * - `opening`: the member has sent nothing yet.
+ * - `silent`: a message is late.
+ * - `overdue`: the member is alive, but a response is late.
+ * - `congested`: the member is serving, but bulk data on the connection could delay this stream's keepalives.
+ */
+export type LinkState = 'serving' | 'congested' | 'overdue' | 'lagging' | 'opening' | 'leaderless' | 'silent';
+
+/** The states of a connection, best first. An `idle` one is established and has no stream that shows more. */
+const HEALTHS = ['serving', 'idle', 'handshaking', 'connecting', 'resolving', 'failing', 'unusable'] as const;
+export type Health = (typeof HEALTHS)[number];
+
+export interface ConnectionFacts {
+  readonly address: string;
+  readonly health: Health;
+  readonly hasLinks: boolean;
+}
+
+/** A link that does not serve its stream. */
+interface Attempt<C> {
+  readonly connection: C;
+  readonly state: LinkState;
+  readonly memberId?: bigint | undefined;
+}
+
+/** A stream's search for a serving member. */
+export interface Search<C> {
+  readonly attempts: readonly Attempt<C>[];
+  readonly startedAt: number;
+  /** When the search started, or the newest attempt started or first responded. */
+  readonly waitingSince: number;
+  /** Whether the stream has had a member that sends heartbeats, so that a quick response can be expected. */
+  readonly hadHeartbeats?: boolean;
+  /** Limits the delays of a stream that has a deadline. */
+  readonly delayMsMax?: number | undefined;
+  /** The open connections that have refused the stream, oldest first, and when they may be tried again. */
+  readonly refusals?: { readonly connections: readonly C[]; readonly retryAt: number } | undefined;
+  /** Orders the existing connections for this stream: lower is better, and Infinity excludes one. */
+  rank?(this: void, connection: C): number;
+}
+
+interface Dial {
+  readonly at: number;
+  readonly address: string;
+  readonly cost: number;
+}
+
+/** What a stream does next, at the monotonic time `at`. */
+type Step<C> = Dial | { readonly at: number; readonly connection: C };
+
+interface AddressState {
+  readonly backoff: ReconnectBackoff;
+  /** When the address was last dialed or lost a connection, and the pause that follows. */
+  triedAt: number;
+  pauseMs: number;
+  /** Whether its latest connection has failed before it served. */
+  isRefusing: boolean;
+}
+
+export class ConnectionPolicy {
+  readonly #members: MemberRotation;
+  readonly #random: Random;
+  readonly #addresses = new Map<string, AddressState>();
+  /** The addresses behind which a member has become silent. */
+  readonly #silent = new Set<string>();
+  #intervalMs = HEARTBEAT_MS;
+  #spent = 0;
+  #spentAt = -Infinity;
+  #lastDialed: string | undefined;
+  /** When the client last recovered from a failure, or Infinity while it has not. */
+  #recoveredAt = -Infinity;
+  /** A random number from 0 to 1 that is drawn again after each dial. */
+  #jitter = 0;
+
+  constructor(members: MemberRotation, random: Random) {
+    this.#members = members;
+    this.#random = random;
+  }
+
+  /** The delay of a reaction that all clients of a member share. With many clients, it outlasts an election. */
+  get spreadMs(): number {
+    return Math.min(DELAY_MS_MAX / 2, this.#intervalMs - HEARTBEAT_MS) * (1 + this.#jitter);
+  }
+
+  hasSilentMember(address: string): boolean {
+    return this.#silent.has(address);
+  }
+
+  /** Records the state of a link, and the heartbeat interval, which grows with the member's number of streams. */
+  observed(address: string, state: LinkState, intervalMs: number | undefined, now: number): void {
+    if (now - this.#recoveredAt >= CALM_MS) {
+      [this.#spent, this.#intervalMs, this.#recoveredAt] = [0, intervalMs ?? this.#intervalMs, now];
+      this.#silent.clear();
+    }
+    this.#intervalMs = Math.max(this.#intervalMs, intervalMs ?? 0);
+    if (state !== 'silent') return;
+    this.#silent.add(address);
+    this.#recoveredAt = Infinity;
+  }
+
+  /** Records that all streams are served. */
+  served(now: number): void {
+    this.#recoveredAt = Math.min(this.#recoveredAt, now);
+  }
+
+  /** Records the first successful request on a connection. */
+  succeeded(address: string): void {
+    const state = this.#stateOf(address);
+    state.backoff.reset();
+    state.isRefusing = false;
+  }
+
+  lost(address: string, hasServed: boolean, now: number): void {
+    const state = this.#stateOf(address);
+    Object.assign(state, { triedAt: now, pauseMs: state.backoff.failed(), isRefusing: !hasServed });
+    this.#recoveredAt = Infinity;
+  }
+
+  dialed({ address, cost }: Omit<Dial, 'at'>, now: number): void {
+    Object.assign(this.#stateOf(address), { triedAt: now, pauseMs: 0 });
+    this.#lastDialed = address;
+    this.#jitter = this.#random.below(1_000) / 1_000;
+    if (cost > 0) [this.#spent, this.#spentAt, this.#recoveredAt] = [this.#spent + cost, now, Infinity];
+  }
+
+  /** Returns the next step of a search, or undefined if it can only wait for its attempts. */
+  next<C extends ConnectionFacts>(search: Search<C>, connections: readonly C[], now: number): Step<C> | undefined {
+    const { attempts, refusals, rank = (): number => 0 } = search;
+    const addresses = this.#eligible(search, connections);
+    const isUntried = (one: C): boolean =>
+      one.health !== 'unusable' && rank(one) < Infinity && attempts.every(({ connection }) => connection !== one);
+    const refusing = refusals?.connections.filter(isUntried) ?? [];
+    const unanswered = attempts.filter(({ state }) => state === 'opening');
+    // One waiting stream is enough to find out where a further connection leads.
+    const isOffered = (one: C): boolean =>
+      (unanswered.length === 0 || !isDialing(one)) && (one.hasLinks || addresses.includes(one.address));
+    const [existing] = connections
+      .filter((one) => isUntried(one) && isOffered(one) && !refusing.includes(one))
+      .sort((a, b) => rank(a) - rank(b) || byHealth(a, b));
+    const waitedAt = search.waitingSince + this.#stepMs(search);
+    if (existing !== undefined) {
+      const live = attempts.filter(({ state, connection }) => state !== 'silent' && !isDialing(connection));
+      const spreadMs = live.length === 0 || existing.health === 'serving' ? 0 : this.#spreadMsFor(search);
+      const at = live.some(({ state }) => state === 'opening') ? waitedAt : now;
+      return { connection: existing, at: Math.max(at, search.waitingSince + spreadMs) };
+    }
+    const steps: Step<C>[] = this.#dials(search, addresses, connections, refusing.length > 0);
+    if (refusing[0] !== undefined)
+      steps.push({
+        connection: refusing[0],
+        at: Math.max(unanswered.length > 0 ? waitedAt : now, refusals?.retryAt ?? now),
+      });
+    return steps.sort((a, b) => Math.max(a.at, now) - Math.max(b.at, now))[0];
+  }
+
+  /** Returns the configured endpoints, and the advertised addresses if no endpoint leads to a serving member. */
+  #eligible({ attempts }: Search<ConnectionFacts>, connections: readonly ConnectionFacts[]): readonly string[] {
+    const { configured, advertised } = this.#members;
+    const isUseless = (endpoint: string): boolean => {
+      if (connections.some(({ address, health }) => address === endpoint && health === 'serving')) return false;
+      if (this.#spent >= DIAL_BUDGET) return !this.#isOutage(attempts);
+      return this.#stateOf(endpoint).isRefusing && attempts.every(({ connection }) => connection.address !== endpoint);
+    };
+    return configured.every(isUseless) ? [...configured, ...advertised] : configured;
+  }
+
+  /** Returns a dial for each address that may get one, the preferred first. */
+  #dials(
+    search: Search<ConnectionFacts>,
+    addresses: readonly string[],
+    all: readonly ConnectionFacts[],
+    wasRefused: boolean,
+  ): Dial[] {
+    const { attempts, waitingSince, refusals, delayMsMax = Infinity } = search;
+    const { configured, advertised } = this.#members;
+    const handshakes = all.filter(({ address, health }) => health === 'handshaking' && !this.#silent.has(address));
+    if (handshakes.length >= HANDSHAKES_MAX) return [];
+    // A second connection would only queue up behind the first one's DNS lookup, or at the same member.
+    const isQueued = (one: ConnectionFacts): boolean =>
+      one.health === 'resolving' || (configured.length > 1 && handshakes.includes(one));
+    const hasMember =
+      wasRefused || handshakes.length > 0 || attempts.some(({ state }) => state !== 'opening' && state !== 'silent');
+    const paid = {
+      at: Math.max(waitingSince, this.#spentAt) + this.#dialDelayMs(search, handshakes.length),
+      cost: handshakes.length > 0 || this.#isOutage(attempts) ? UNLIKELY_COST : 1,
+    };
+    const free = {
+      at:
+        attempts.length === 0
+          ? (refusals?.retryAt ?? -Infinity)
+          : Math.min(paid.at, waitingSince + this.#stepMs(search)),
+      cost: 0,
+    };
+    const open = addresses.filter((address) => !all.some((one) => one.address === address && isQueued(one)));
+    return this.#ordered(open, all, search.startedAt).map((address) => {
+      const { triedAt, pauseMs, isRefusing } = this.#stateOf(address);
+      const isFree =
+        !hasMember &&
+        (attempts.length === 0 || (isRefusing && !all.some((one) => one.address === address && isDialing(one))));
+      // The addresses of one kind share the rate of retries.
+      const kind = configured.includes(address) ? configured : advertised;
+      const { at, cost } = isFree ? free : paid;
+      return { address, cost, at: Math.max(at, triedAt + shortened(pauseMs, delayMsMax) * kind.length) };
+    });
+  }
+
+  /** Addresses take turns, but an endpoint follows each advertised address, because those may be stale or unreachable. */
+  #ordered(addresses: readonly string[], all: readonly ConnectionFacts[], startedAt: number): readonly string[] {
+    const { configured, current } = this.#members;
+    if (this.#lastDialed === undefined) return [current];
+    const isEndpointsTurn = !configured.includes(this.#lastDialed);
+    const kindOf = (address: string): number => Number(isEndpointsTurn && !configured.includes(address));
+    const triedAt = (address: string): number =>
+      Math.max(
+        this.#stateOf(address).triedAt,
+        all.some((one) => one.address === address && one.hasLinks) ? startedAt : -Infinity,
+      );
+    // The clients of a failed member must not all choose the same successor.
+    const shuffled = this.#jitter < 0.5 ? addresses : addresses.toReversed();
+    return shuffled.toSorted((a, b) => kindOf(a) - kindOf(b) || triedAt(a) - triedAt(b) || 0);
+  }
+
+  #spreadMsFor({ delayMsMax = Infinity }: Search<unknown>): number {
+    return Math.min(delayMsMax, this.spreadMs);
+  }
+
+  #stepMs({ hadHeartbeats, delayMsMax = Infinity }: Search<unknown>): number {
+    return Math.min(PATIENCE_MS, delayMsMax, hadHeartbeats === true ? this.#intervalMs : Infinity);
+  }
+
+  /** Returns the delay of a dial beside other connections. */
+  #dialDelayMs(search: Search<ConnectionFacts>, handshakes: number): number {
+    const { attempts, delayMsMax = Infinity } = search;
+    const jittered = (ms: number): number => ms * (1 - this.#jitter / 4);
+    const crowd = this.#intervalMs / HEARTBEAT_MS;
+    if (handshakes > 0) return jittered(Math.min(PATIENCE_MS, delayMsMax) * crowd * GROWTH ** (handshakes - 1));
+    const delayMs = Math.min(DELAY_MS_MAX, this.#stepMs(search) * GROWTH ** Math.max(0, this.#spent - DIAL_BUDGET));
+    if (this.#isOutage(attempts))
+      return Math.max(this.spreadMs, jittered(Math.min(DELAY_MS_MAX, UNLIKELY_COST * delayMs)));
+    if (this.#spent > 0 || attempts.some(({ state }) => state === 'opening'))
+      return Math.min(delayMsMax, Math.max(this.#stepMs(search), jittered(delayMs)));
+    return attempts.some(({ state }) => state === 'silent') ? 0 : this.#spreadMsFor(search);
+  }
+
+  /** Returns whether a majority of the members responds without serving. Every quorum includes one of them. */
+  #isOutage(attempts: readonly Attempt<unknown>[]): boolean {
+    const { size } = new Set(attempts.flatMap(({ state, memberId }) => (state === 'silent' ? [] : (memberId ?? []))));
+    return size > 1 && 2 * size > this.#members.memberCount;
+  }
+
+  #stateOf(address: string): AddressState {
+    const state = this.#addresses.get(address) ?? {
+      backoff: new ReconnectBackoff(this.#random),
+      triedAt: -Infinity,
+      pauseMs: 0,
+      isRefusing: false,
+    };
+    this.#addresses.set(address, state);
+    return state;
+  }
+}
+
+export function byHealth(a: ConnectionFacts, b: ConnectionFacts): number {
+  return HEALTHS.indexOf(a.health) - HEALTHS.indexOf(b.health);
+}
+
+export function isDialing({ health }: ConnectionFacts): boolean {
+  return health === 'resolving' || health === 'connecting' || health === 'handshaking';
+}

@@ -1,0 +1,315 @@
+/** The connections of a client whose streams and logins are real, and whose members the test plays. */
+import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
+import { LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
+import { describe, expect, it } from 'vitest';
+import { createConnectivity } from '../../../client/calls/connectivity.js';
+import { Failover } from '../../../client/calls/failover/failover.js';
+import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.js';
+import { leaseIdFrom } from '../../../client/core/ids.js';
+import { momentOf } from '../../../client/core/lease-deadline.js';
+import { silentLogger } from '../../../client/lib/logger.js';
+import type { Connection, UnaryDone } from '../../../client/transport/transport.js';
+import { seededRandom } from '../../../server/lib/random.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
+import { ScriptedStream } from '../scripted-streams.js';
+
+const ignore = (): void => undefined;
+const TOKEN = AuthenticateResponse.encode(AuthenticateResponse.fromPartial({ token: 't' })).finish();
+const RENEWED = LeaseKeepAliveResponse.encode(LeaseKeepAliveResponse.fromPartial({ ID: 1n, TTL: 600n })).finish();
+
+class FakeConnection implements Connection {
+  readonly streams: ScriptedStream[] = [];
+  readonly calls = new Set<UnaryDone>();
+  /** The state in the member's heartbeats, or undefined while the member is silent. */
+  state: ServingState | undefined;
+
+  constructor(
+    readonly address: string,
+    readonly at: number,
+    public phase: Connection['phase'],
+  ) {}
+
+  get methods(): readonly string[] {
+    return this.streams.filter(({ isOver }) => !isOver).map(({ method }) => method.replace(/.*\//, ''));
+  }
+
+  readonly unary: Connection['unary'] = (_method, _request, _options, done) => {
+    this.calls.add(done);
+    return () => this.calls.delete(done) && done({ name: 'CANCELLED', text: '', wasSent: false }, undefined);
+  };
+
+  readonly stream: Connection['stream'] = (method, metadata, handler) => {
+    const stream = new ScriptedStream(this.address, method, metadata, handler);
+    this.streams.push(stream);
+    return stream;
+  };
+
+  serve(): void {
+    [this.phase, this.state] = ['established', ServingState.SERVING];
+  }
+
+  respond(...result: Parameters<UnaryDone>): void {
+    for (const done of this.calls) if (this.calls.delete(done)) done(...result);
+  }
+
+  close(): void {
+    [this.phase, this.state] = ['closed', undefined];
+    for (const stream of this.streams) stream.end();
+  }
+}
+
+function setUp(endpoints = ['a:1'], seed = 1) {
+  const [clock, random] = [new VirtualClock(), seededRandom(seed)];
+  const dials: FakeConnection[] = [];
+  const network = { phase: 'handshaking' as Connection['phase'], intervalMs: 250, refusedMethod: '' };
+  const dial = (index: number) => dials.at(index) ?? expect.unreachable();
+  const connect = (address: string) => dial(dials.push(new FakeConnection(address, clock.now(), network.phase)) - 1);
+  const transport = { isSingleCluster: true, connect };
+  const auth = { user: 'u', password: 'p' };
+  const options = {
+    clock,
+    random,
+    ...createConnectivity({ transport, endpoints, auth, clock, random, logger: silentLogger }),
+  };
+  (function beat() {
+    for (const [index, { state, streams }] of dials.entries()) {
+      if (state === undefined) continue;
+      const heartbeat = { memberId: BigInt(index), state, intervalMs: network.intervalMs };
+      for (const stream of streams)
+        if (stream.method !== network.refusedMethod) stream.deliver(HeartbeatFrame.encode({ heartbeat }).finish());
+    }
+    clock.setTimer(beat, 50);
+  })();
+  function startStream(method: string) {
+    const failover = new Failover(options, {
+      method,
+      create: (link) => ({ link, onMessage: ignore, expectsReply: () => link.state === 'opening' }),
+      onOpened: ({ link }) => link.markReady(),
+      onEnd: ignore,
+    });
+    failover.start();
+    return failover;
+  }
+  return { ...options, dials, dial, network, startStream };
+}
+
+function keepLease(setup: ReturnType<typeof setUp>): void {
+  const keeper = new LeaseKeeper(setup);
+  const events = { onRenewed: ignore, onRisk: ignore, onLost: ignore };
+  keeper.verify(keeper.keep({ id: leaseIdFrom(1n), sent: momentOf(setup.clock), ttlMs: 600_000 }, events));
+}
+
+/** Returns a client with two streams and a keepalive stream, which are served. */
+async function served(endpoints?: string[], { intervalMs = 250, seed = 1 } = {}) {
+  const setup = setUp(endpoints, seed);
+  const { clock, dial, network, startStream } = setup;
+  network.intervalMs = intervalMs;
+  const [session, watch] = [startStream('Exchange'), startStream('Watch')];
+  dial(0).serve();
+  keepLease(setup);
+  dial(0).streams[2]?.deliver(RENEWED);
+  await clock.advance(100);
+  return { ...setup, session, watch };
+}
+
+describe.each([[['a:1']], [['a:1', 'b:1', 'c:1']]])('a client with the endpoints %j', (endpoints) => {
+  it('reconnects all streams with one dial, and keepalives first', async () => {
+    const { clock, dials, dial } = await served(endpoints);
+    dial(0).close();
+    await clock.advance(500);
+    expect(dials.map(({ methods }) => methods)).toEqual([[], ['LeaseKeepAlive', 'Exchange', 'Watch']]);
+  });
+
+  it('leaves a slow handshake to finish, and then closes the few that it has started beside it', async () => {
+    const { clock, dials, dial, session } = await served(endpoints);
+    dial(0).close();
+    await clock.advance(19_000);
+    expect([dial(1).phase, dials.length - 1]).toEqual(['handshaking', endpoints.length === 1 ? 4 : 3]);
+    dial(1).serve();
+    await clock.advance(100);
+    expect([session.state, dials.filter(({ phase }) => phase !== 'closed')]).toEqual(['connected', [dial(1)]]);
+  });
+
+  it('waits longer for a handshake if its member had many clients', async () => {
+    const { clock, dials, dial } = await served(endpoints, { intervalMs: 1_500 });
+    dial(0).close();
+    await clock.advance(4_000);
+    expect(dials).toHaveLength(2);
+  });
+
+  it('dials again within a heartbeat interval if the TCP connection does not open', async () => {
+    const { clock, dial, network } = await served(endpoints);
+    network.phase = 'connecting';
+    dial(0).close();
+    await clock.advance(300);
+    expect(dial(2).at - dial(1).at).toBe(250);
+  });
+
+  it('dials about twice per second while the cluster refuses connections', async () => {
+    const { clock, dials, dial, network } = await served(endpoints);
+    network.phase = 'connecting';
+    for (let step = 0; step < 3_000; step += 1) {
+      dial(-1).close();
+      await clock.advance(20);
+    }
+    expect(dials.length).toBeLessThan(180);
+    expect(clock.now() - dial(-1).at).toBeLessThan(3_000);
+  });
+
+  it.each(['upload', 'download'])('moves its keepalives off a connection with a large %s', async (kind) => {
+    const { clock, dials, dial, session } = await served(endpoints);
+    if (kind === 'upload') session.current?.link.send(new Uint8Array(100_000));
+    else dial(0).streams[1]?.deliver(new Uint8Array(100_000));
+    await clock.advance(1);
+    dial(1).serve();
+    await clock.advance(30_000);
+    expect(dials.map(({ methods }) => methods)).toEqual([['Exchange', 'Watch'], ['LeaseKeepAlive']]);
+  });
+
+  it('counts as served only while all its streams are', async () => {
+    const { clock, connections, dial } = await served(endpoints);
+    dial(0).close();
+    await clock.advance(500);
+    expect(connections.isServed).toBe(false);
+    dial(1).serve();
+    await clock.advance(500);
+    expect(connections.isServed).toBe(true);
+  });
+
+  it('continues a shared login elsewhere if its connection breaks', async () => {
+    const { clock, connections, tokens, dial } = await served(endpoints);
+    const login = tokens.refresh(connections.to(dial(0).address));
+    dial(0).close();
+    dial(0).respond({ name: 'UNAVAILABLE', text: 'Connection dropped', wasSent: true }, undefined);
+    await clock.advance(1);
+    dial(1).respond({ name: 'OK', text: '', wasSent: true }, TOKEN);
+    await login;
+    expect(tokens.metadata()).toEqual({ token: 't' });
+  });
+
+  it('sends one login for all rejected streams, however long a live member takes', async () => {
+    const { clock, dials, dial } = await served(endpoints);
+    for (const stream of dial(0).streams)
+      stream.end({ name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true });
+    await clock.advance(2_900);
+    expect(dials.map(({ calls }) => calls.size)).toEqual([1]);
+    dial(0).respond({ name: 'OK', text: '', wasSent: true }, TOKEN);
+    await clock.advance(1);
+    expect(
+      dial(0)
+        .streams.slice(3)
+        .map(({ metadata }) => metadata['token']),
+    ).toEqual(['t', 't', 't']);
+  });
+
+  it('logs in on a third connection if two handshakes hang, and cancels their requests', async () => {
+    const { clock, tokens, dials, dial } = setUp(endpoints);
+    const login = tokens.refresh();
+    await clock.advance(2_600);
+    dial(2).serve();
+    dial(2).respond({ name: 'OK', text: '', wasSent: true }, TOKEN);
+    await login;
+    await clock.advance(5_000);
+    expect(dials.map(({ calls }) => calls.size)).toEqual([0, 0, 0]);
+  });
+});
+
+describe('ConnectionManager', () => {
+  it('does not wait for a handshake behind an address that has a silent member', async () => {
+    const { clock, dial } = await served();
+    dial(0).state = undefined;
+    await clock.advance(1_300);
+    expect([1, 2, 3].map((index) => dial(index).at)).toEqual([800, 1_050, 1_300]);
+  });
+
+  it('uses an established connection before it dials', async () => {
+    const { clock, connections, dials, dial, watch } = await served(['a:1', 'b:1', 'c:1']);
+    connections.to(dial(0).address === 'a:1' ? 'b:1' : 'a:1');
+    dial(1).serve();
+    dial(0).close();
+    await clock.advance(5_000);
+    expect([dials.length, watch.state]).toEqual([2, 'connected']);
+  });
+
+  it('spreads the first dial of many clients whose member has lost its leader', async () => {
+    const delays = new Set<number>();
+    for (let seed = 1; seed <= 10; seed += 1) {
+      const { clock, dial } = await served(undefined, { intervalMs: 2_250, seed });
+      dial(0).state = ServingState.LEADERLESS;
+      await clock.advance(4_100);
+      delays.add(dial(1).at - 150);
+    }
+    expect(delays.size).toBeGreaterThan(5);
+    expect(Math.min(...delays)).toBeGreaterThanOrEqual(2_000);
+  });
+
+  it('keeps the connection on which a member refuses one stream, and backs off its dials', async () => {
+    const { clock, dials, dial, session, network } = await served();
+    network.refusedMethod = 'Watch';
+    const refusal = { name: 'RESOURCE_EXHAUSTED', text: 'etcdserver: too many requests', wasSent: true } as const;
+    for (let step = 0; step < 3_000; step += 1) {
+      for (const connection of dials.filter(({ phase }) => phase !== 'closed')) {
+        connection.phase = 'established';
+        for (const stream of connection.streams) if (stream.method === 'Watch') stream.end(refusal);
+      }
+      await clock.advance(20);
+    }
+    expect([session.current?.link.connection.isRetired, dial(0).phase]).toEqual([false, 'established']);
+    expect(dials.length).toBeLessThan(25);
+  });
+
+  it('separates keepalives from large unary calls with one dial if the member sends no heartbeats', async () => {
+    const setup = setUp();
+    const { clock, connections, dials, dial, network } = setup;
+    network.phase = 'established';
+    keepLease(setup);
+    for (let step = 0; step < 100; step += 1) {
+      for (const stream of dial(-1).streams) if (stream.sent.splice(0).length > 0) stream.deliver(RENEWED);
+      connections.to('a:1').unary('', new Uint8Array(100_000), { timeoutMs: 1_000 }, ignore);
+      for (const connection of dials) connection.respond({ name: 'OK', text: '', wasSent: true }, new Uint8Array());
+      await clock.advance(100);
+    }
+    expect(dials.map(({ methods }) => methods)).toEqual([[], ['LeaseKeepAlive']]);
+  });
+
+  it('opens few streams while the DNS lookups of many endpoints hang', async () => {
+    const { clock, dials, dial, network } = await served(
+      ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((host) => `${host}:1`),
+    );
+    network.phase = 'resolving';
+    dial(0).close();
+    await clock.advance(15_000);
+    expect(dials.flatMap(({ streams }) => streams).length).toBeLessThan(50);
+  });
+
+  it('starts no second DNS lookup beside a slow one', async () => {
+    const { clock, dials, dial, network } = await served();
+    network.phase = 'resolving';
+    dial(0).close();
+    await clock.advance(15_000);
+    expect(dials).toHaveLength(2);
+  });
+
+  it('replaces a retired connection, and closes it after its last stream', () => {
+    const { connections, dial } = setUp();
+    const first = connections.to('a:1');
+    const stream = first.stream('', {}, { onMessage: ignore, onEnd: ignore });
+    first.retire();
+    expect([connections.to('a:1') === first, dial(0).phase]).toEqual([false, 'handshaking']);
+    stream.cancel();
+    expect(dial(0).phase).toBe('closed');
+  });
+
+  it.each([
+    [100, 'established'],
+    [1_000, 'closed'],
+  ])('after a unary timeout of %i ms, leaves the connection %s', async (timeoutMs, phase) => {
+    const { clock, connections, dial } = setUp();
+    connections.to('a:1').unary('', new Uint8Array(), { timeoutMs }, ignore);
+    dial(0).serve();
+    await clock.advance(timeoutMs);
+    dial(0).respond({ name: 'DEADLINE_EXCEEDED', text: '', wasSent: true }, undefined);
+    expect(dial(0).phase).toBe(phase);
+  });
+});
