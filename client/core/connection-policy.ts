@@ -105,6 +105,11 @@ export class ConnectionPolicy {
     return Math.min(DELAY_MS_MAX / 2, this.#intervalMs - HEARTBEAT_MS) * (1 + this.#jitter);
   }
 
+  /** Whether other clients may be waiting for the members, which have many streams or have been hard to reach. */
+  get isCrowded(): boolean {
+    return this.spreadMs > 0 || this.#spent >= UNLIKELY_COST;
+  }
+
   hasSilentMember(address: string): boolean {
     return this.#silent.has(address);
   }

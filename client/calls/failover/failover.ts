@@ -176,7 +176,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
       timeoutRounds: Math.floor(this.#openTimeouts / connections.rotation.configured.length),
       // A candidate on etcd sends nothing, so it can replace only a link that has failed.
       hasAlternative: () =>
-        this.#all.some(({ link }) => link.state === 'opening' && link.connection.phase === 'established'),
+        !this.#hadHeartbeats && this.#all.some(({ link }) => link.isReady && link.connection.phase === 'established'),
       onChange: () => this.#update(),
       onEnd: (end) => this.#onEnd(owner, end, openedAt, credentials['token']),
     });

@@ -79,7 +79,8 @@ export class Link {
   #heartbeat: Heartbeat | undefined;
   /** The state that the connection has last been given. */
   #reported: LinkState = 'opening';
-  #wasHandshaking = false;
+  /** Whether the connection was established when the timeout for the first message last started. */
+  #wasEstablished: boolean;
   #hasResponded = false;
   #hasSentSinceMessage = false;
   #sentBytes = 0;
@@ -101,6 +102,7 @@ export class Link {
     if (options.isRepeat !== true) this.progressAt = clock.now();
     this.member = connection.address;
     this.connection = connection;
+    this.#wasEstablished = connection.phase === 'established';
     this.#checkTimer = new PatientTimer(clock, () => this.#check());
     this.#overdueTimer = new PatientTimer(clock, () => this.#setOverdue(true));
     this.#checkTimer.set(clock.now() + this.#openTimeoutMs);
@@ -259,11 +261,13 @@ export class Link {
     this.#reportChange();
   }
 
-  /** Also returns true once after a slow handshake, so that the member has the whole timeout for its first message. */
+  /** Also returns true once after the handshake, so that the member has the whole timeout for its first message. */
   #awaitsHandshake(): boolean {
-    const before = this.#wasHandshaking;
-    this.#wasHandshaking = this.connection.phase === 'handshaking';
-    return this.#wasHandshaking ? this.#options.hasAlternative?.() !== true : before;
+    const { phase } = this.connection;
+    if (phase === 'handshaking') return this.#options.hasAlternative?.() !== true;
+    if (phase !== 'established' || this.#wasEstablished) return false;
+    this.#wasEstablished = true;
+    return true;
   }
 
   /**

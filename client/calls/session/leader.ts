@@ -56,8 +56,8 @@ export class LeaderMove {
   }
 
   /**
-   * Moves at once, unless the heartbeat interval shows that the member has many clients. Their moves would overload a new
-   * leader just when leases must be renewed, so each moves later, and only if it makes calls.
+   * Moves at once, unless the members are crowded. The moves of many clients would overload a new leader just
+   * when leases must be renewed, so each moves later, and only if it makes calls.
    */
   start(): void {
     this.#moveAfter(0);
@@ -83,9 +83,9 @@ export class LeaderMove {
   }
 
   #moveAfter(pauseMs: number): void {
-    const { spreadMs } = this.#connections.policy;
+    const { spreadMs, isCrowded } = this.#connections.policy;
     this.#timer?.cancel();
-    if (spreadMs > 0) this.#dueAt = this.#clock.now() + pauseMs + SPREAD_FACTOR * spreadMs;
+    if (isCrowded) this.#dueAt = this.#clock.now() + pauseMs + SPREAD_FACTOR * spreadMs;
     else if (pauseMs > 0) this.#timer = this.#clock.setTimer(this.#move, pauseMs);
     else this.#move();
   }

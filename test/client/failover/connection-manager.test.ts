@@ -131,6 +131,15 @@ describe.each([[['a:1']], [['a:1', 'b:1', 'c:1']]])('a client with the endpoints
     expect([session.state, dials.filter(({ phase }) => phase !== 'closed')]).toEqual(['connected', [dial(1)]]);
   });
 
+  it('keeps a connection whose handshake ends just before the timeout for the first message', async () => {
+    const { clock, dial } = await served(endpoints);
+    dial(0).close();
+    await clock.advance(2_990);
+    dial(1).phase = 'established';
+    await clock.advance(2_000);
+    expect(dial(1).methods).toHaveLength(3);
+  });
+
   it('waits longer for a handshake if its member had many clients', async () => {
     const { clock, dials, dial } = await served(endpoints, { intervalMs: 1_500 });
     dial(0).close();

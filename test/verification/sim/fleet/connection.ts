@@ -20,7 +20,7 @@ interface Call {
 }
 
 export class FleetConnection implements Connection {
-  phase: 'connecting' | 'handshaking' | 'established' = 'connecting';
+  phase: Connection['phase'] = 'connecting';
   readonly #address: string;
   readonly #process: SdkProcess;
   readonly #listeners: Listeners;
@@ -76,6 +76,7 @@ export class FleetConnection implements Connection {
   }
 
   #dial(): Socket {
+    this.phase = 'connecting';
     const socket: Socket = {
       established: (member) => {
         if (this.#socket !== socket) return;
@@ -96,7 +97,7 @@ export class FleetConnection implements Connection {
   }
 
   #fail(status: CallStatus): void {
-    this.phase = 'connecting';
+    this.phase = 'closed';
     this.#socket = undefined;
     this.#backend = undefined;
     for (const call of this.#calls) call.end(status);

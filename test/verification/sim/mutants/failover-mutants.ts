@@ -100,6 +100,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'failover is hidden from client.state',
     focus: failoverWith('freeze', 'follower'),
+    test: { file: BAD_MEMBER_TEST, title: 'shows a stale watch' },
     hazard: 'A client reports that it is connected while its watch is stale.',
     replacements: [{ file: 'client/connect.ts', find: '? deps.openStreams.state :', replace: "? 'connected' :" }],
   },
@@ -249,6 +250,6 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     name: 'failover fleet: clients abandon slow handshakes',
     focus: fleetWith({ fault: 'disconnect', clients: 24, rate: 1 }),
     hazard: 'Members spend their time on connections whose clients have gone.',
-    replacements: [{ file: LINK, find: "this.connection.phase === 'handshaking'", replace: 'false' }],
+    replacements: [{ file: LINK, find: 'this.#options.hasAlternative?.() !== true', replace: 'false' }],
   },
 ];
