@@ -128,6 +128,16 @@ it('stalled handshakes do not lock out a new client', async () => {
   expect(await request()).toBe('served');
 });
 
+it('silent connections do not displace a handshake in progress', async () => {
+  const { dial, open, started, request } = await openPort();
+  const [slow = expect.unreachable()] = await dial(1);
+  slow.write(hello.subarray(0, 50));
+  await until(() => started() === 1);
+  while (open() < PENDING_MAX) await dial(Math.min(128, PENDING_MAX - open()));
+  await request();
+  expect(slow.readyState).toBe('open');
+});
+
 it('a port requests a listen backlog that holds a fleet', async () => {
   const listen = vi.spyOn(Server.prototype, 'listen');
   await openPort();
