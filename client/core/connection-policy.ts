@@ -9,7 +9,7 @@ import type { MemberRotation } from './member-rotation.js';
 
 /** The wait for a member that may only be slow. After the loss of a member, streams wait one heartbeat interval. */
 export const PATIENCE_MS = 1_000;
-/** The longest delay between two dials, unless a handshake is in progress. */
+/** The longest delay between two dials, unless many clients wait for handshakes. */
 const DELAY_MS_MAX = 8_000;
 /** This long after its recovery, the client forgets a failure. The backoff thus continues across short recoveries. */
 const CALM_MS = 10_000;
@@ -18,7 +18,8 @@ const DIAL_BUDGET = 5;
 const GROWTH = 1.5;
 /** The cost of a dial that is unlikely to help, because most members fail or a handshake is in progress. */
 const UNLIKELY_COST = 4;
-const HANDSHAKES_MAX = 4;
+/** The delays beside 1, 2 and 3 handshakes, in units of PATIENCE_MS. Dials never stop, because a proxy may have lost all. */
+const HANDSHAKE_FACTORS = [1, 1.5, 2.5];
 
 /**
  * The state of one gRPC stream. The member reports `serving`, `leaderless` and `lagging`.
@@ -202,33 +203,27 @@ export class ConnectionPolicy {
     const { attempts, waitingSince, refusals, delayMsMax = Infinity } = search;
     const { configured, advertised } = this.#members;
     const handshakes = all.filter(({ address, health }) => health === 'handshaking' && !this.#silent.has(address));
-    if (handshakes.length >= HANDSHAKES_MAX) return [];
-    // A second connection would only queue up behind the first one's DNS lookup, or at the same member.
-    const isQueued = (one: ConnectionFacts): boolean =>
-      one.health === 'resolving' || (configured.length > 1 && handshakes.includes(one));
     const hasMember =
       wasRefused || handshakes.length > 0 || attempts.some(({ state }) => state !== 'opening' && state !== 'silent');
-    const paid = {
-      at: Math.max(waitingSince, this.#spentAt) + this.#dialDelayMs(search, handshakes.length),
-      cost: handshakes.length > 0 || this.#isOutage(attempts) ? UNLIKELY_COST : 1,
-    };
-    const free = {
-      at:
-        attempts.length === 0
-          ? (refusals?.retryAt ?? -Infinity)
-          : Math.min(paid.at, waitingSince + this.#stepMs(search)),
-      cost: 0,
-    };
-    const open = addresses.filter((address) => !all.some((one) => one.address === address && isQueued(one)));
+    const cost = handshakes.length > 0 || this.#isOutage(attempts) ? UNLIKELY_COST : 1;
+    const freeAt = attempts.length === 0 ? (refusals?.retryAt ?? -Infinity) : waitingSince + this.#stepMs(search);
+    // A second connection would only queue up behind the first one's DNS lookup.
+    const open = addresses.filter(
+      (address) => !all.some((one) => one.address === address && one.health === 'resolving'),
+    );
     return this.#ordered(open, all, search.startedAt).map((address) => {
       const { triedAt, pauseMs, isRefusing } = this.#stateOf(address);
-      const isFree =
-        !hasMember &&
-        (attempts.length === 0 || (isRefusing && !all.some((one) => one.address === address && isDialing(one))));
+      const isEndpoint = configured.includes(address);
+      const isVacant = !all.some((one) => one.address === address && isDialing(one));
+      // A new client's endpoints may be stale, so its delay before a further endpoint does not grow.
+      const counted =
+        isEndpoint && isVacant && search.hadHeartbeats !== true ? Math.min(1, handshakes.length) : handshakes.length;
+      const paidAt = Math.max(waitingSince, this.#spentAt) + this.#dialDelayMs(search, counted);
       // The addresses of one kind share the rate of retries.
-      const kind = configured.includes(address) ? configured : advertised;
-      const { at, cost } = isFree ? free : paid;
-      return { address, cost, at: Math.max(at, triedAt + shortened(pauseMs, delayMsMax) * kind.length) };
+      const retryAt = triedAt + shortened(pauseMs, delayMsMax) * (isEndpoint ? configured : advertised).length;
+      if (hasMember || (attempts.length > 0 && !(isRefusing && isVacant)))
+        return { address, cost, at: Math.max(paidAt, retryAt) };
+      return { address, cost: 0, at: Math.max(attempts.length === 0 ? freeAt : Math.min(freeAt, paidAt), retryAt) };
     });
   }
 
@@ -261,7 +256,9 @@ export class ConnectionPolicy {
     const { attempts, delayMsMax = Infinity } = search;
     const jittered = (ms: number): number => ms * (1 - this.#jitter / 4);
     const crowd = this.#intervalMs / HEARTBEAT_MS;
-    if (handshakes > 0) return jittered(Math.min(PATIENCE_MS, delayMsMax) * crowd * GROWTH ** (handshakes - 1));
+    if (handshakes > HANDSHAKE_FACTORS.length) return jittered(DELAY_MS_MAX * crowd);
+    const factor = HANDSHAKE_FACTORS[handshakes - 1];
+    if (factor !== undefined) return jittered(Math.min(PATIENCE_MS, delayMsMax) * crowd * factor);
     const delayMs = Math.min(DELAY_MS_MAX, this.#stepMs(search) * GROWTH ** Math.max(0, this.#spent - DIAL_BUDGET));
     if (this.#isOutage(attempts))
       return Math.max(this.spreadMs, jittered(Math.min(DELAY_MS_MAX, UNLIKELY_COST * delayMs)));

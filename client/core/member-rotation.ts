@@ -17,6 +17,8 @@ export class MemberRotation {
   balancers: readonly string[] = [];
   /** The advertised member that currently serves requests because no configured endpoint is reachable. */
   fallbackMember: string | undefined;
+  /** The addresses that were dialed since a member last responded. */
+  readonly dialed = new Set<string>();
   #current: string;
   /** Maps each address to its latest failure. Cleared when any member responds. */
   readonly #reasons = new Map<string, string>();
@@ -52,7 +54,7 @@ export class MemberRotation {
   /** Lists each address with its latest failure, for error messages. */
   get failureSummary(): string {
     const reasonOf = (address: string): string =>
-      this.#reasons.get(address) ?? (address === this.current ? 'no answer' : 'not tried');
+      this.#reasons.get(address) ?? (address === this.current || this.dialed.has(address) ? 'no answer' : 'not tried');
     return this.addresses.map((address) => `${address}: ${reasonOf(address)}`).join('; ');
   }
 
@@ -64,6 +66,7 @@ export class MemberRotation {
 
   answered(address: string): void {
     this.#reasons.clear();
+    this.dialed.clear();
     const isConfigured = this.configured.includes(address);
     this.fallbackMember = isConfigured ? undefined : address;
     this.#hasSecondTry = isConfigured && this.configured.length === 1;

@@ -147,6 +147,7 @@ export class ConnectionManager {
       },
     );
     this.#connections = [...this.#connections, connection];
+    this.rotation.dialed.add(address);
     this.policy.dialed({ address, cost }, clock.now());
     // A retry can still arrive after `close`. Give it a closed connection, so that it fails.
     if (this.#isClosed) this.#close(connection);

@@ -182,10 +182,10 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
     });
     const owner = this.#hooks.create(link);
     link.reader = owner;
-    this.#makeRoom();
     this.#all = [...this.#all, owner];
     if (purpose === 'move') this.#wanted = owner;
     this.#hooks.onOpened?.(owner);
+    this.#makeRoom();
     this.#update();
   }
 
@@ -194,14 +194,15 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
    * link, whose handshake may only be slow.
    */
   #makeRoom(): void {
-    const candidates = this.#all.filter((owner) => owner !== this.#current);
+    const candidates = this.#all.slice(0, -1).filter((owner) => owner !== this.#current);
     if (candidates.length < CANDIDATES_MAX) return;
     const [oldest, next] = candidates.filter(({ link }) => link.state === 'opening');
     const duplicate = candidates.find(({ link }) => this.#isDuplicate(link));
     const evicted = duplicate ?? next ?? candidates.find((owner) => owner !== oldest);
     // The other streams must leave the connection too, or this stream would join them again.
     evicted?.link.connection.retire();
-    this.#remove(evicted);
+    if (evicted?.link.state === 'opening') evicted.link.fail({ kind: 'left', reason: 'no answer' });
+    else this.#remove(evicted);
   }
 
   #isDuplicate(link: Link): boolean {

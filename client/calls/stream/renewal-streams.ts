@@ -78,6 +78,7 @@ export class RenewalStreams {
     const failover: Failover<RenewalStream> = new Failover(options, {
       method: KEEP_ALIVE,
       priority: isSpare ? 'optional' : 'keepalive',
+      // The spare stream avoids the main stream's member. Either stream uses a connection with bulk data only as a stopgap.
       rank: (connection) => {
         const main = isSpare ? (this.#main.current ?? this.main[0])?.link : undefined;
         if (main !== undefined && (connection === main.connection || connection.memberId === (main.memberId ?? null)))

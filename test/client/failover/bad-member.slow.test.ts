@@ -85,7 +85,7 @@ describe.each(ROUTES)('a client that connects through a %s', (route) => {
         expect(await extraMs()).toBeLessThan(limitMs);
         await clock.advance(15_000);
         expect([lock.state, client.state]).toEqual(['held', 'connected']);
-        expect(gateway.openConnections).toBeLessThanOrEqual(route === 'list' ? 6 : 4);
+        expect(gateway.openConnections).toBeLessThanOrEqual(route === 'list' ? 3 : 4);
       },
     );
 
@@ -168,6 +168,14 @@ it.each(['leaderless', 'down'])(
     expect(client.state).toBe('connected');
     await cluster.run(client.kv.put('key', 'value'));
     expect(await cluster.run(watched)).toHaveLength(1);
+  },
+);
+
+it.each([true, false])(
+  'a client relaxes the checks of its transport only with heartbeats (%s)',
+  async (hasHeartbeats) => {
+    const { gateway } = await start('TCP balancer', 'leader', { hasHeartbeats });
+    expect(gateway.expectsHeartbeats).toBe(hasHeartbeats);
   },
 );
 

@@ -125,7 +125,7 @@ describe.each([[['a:1']], [['a:1', 'b:1', 'c:1']]])('a client with the endpoints
     const { clock, dials, dial, session } = await served(endpoints);
     dial(0).close();
     await clock.advance(19_000);
-    expect([dial(1).phase, dials.length - 1]).toEqual(['handshaking', endpoints.length === 1 ? 4 : 3]);
+    expect([dial(1).phase, dials.length - 1]).toEqual(['handshaking', expect.toBeOneOf([5, 6])]);
     dial(1).serve();
     await clock.advance(100);
     expect([session.state, dials.filter(({ phase }) => phase !== 'closed')]).toEqual(['connected', [dial(1)]]);
@@ -138,6 +138,16 @@ describe.each([[['a:1']], [['a:1', 'b:1', 'c:1']]])('a client with the endpoints
     dial(1).phase = 'established';
     await clock.advance(2_000);
     expect(dial(1).methods).toHaveLength(3);
+  });
+
+  it('keeps dialing beside handshakes that never end, and reports them as unanswered', async () => {
+    const { clock, rotation, dials, startStream } = setUp(endpoints);
+    startStream('Exchange');
+    await clock.advance(5_000);
+    expect(dials).toHaveLength(4);
+    expect(rotation.failureSummary).toBe(endpoints.map((address) => `${address}: no answer`).join('; '));
+    await clock.advance(8_000);
+    expect(dials).toHaveLength(5);
   });
 
   it('waits longer for a handshake if its member had many clients', async () => {
@@ -166,15 +176,19 @@ describe.each([[['a:1']], [['a:1', 'b:1', 'c:1']]])('a client with the endpoints
     expect(clock.now() - dial(-1).at).toBeLessThan(3_000);
   });
 
-  it.each(['upload', 'download'])('moves its keepalives off a connection with a large %s', async (kind) => {
-    const { clock, dials, dial, session } = await served(endpoints);
-    if (kind === 'upload') session.current?.link.send(new Uint8Array(100_000));
-    else dial(0).streams[1]?.deliver(new Uint8Array(100_000));
-    await clock.advance(1);
-    dial(1).serve();
-    await clock.advance(30_000);
-    expect(dials.map(({ methods }) => methods)).toEqual([['Exchange', 'Watch'], ['LeaseKeepAlive']]);
-  });
+  it.each(['large upload', 'large download', 'unary call'])(
+    'moves its keepalives off a connection with a %s',
+    async (kind) => {
+      const { clock, dials, dial, session, connectionTo } = await served(endpoints);
+      if (kind === 'unary call') connectionTo(dial(0).address);
+      else if (kind === 'large upload') session.current?.link.send(new Uint8Array(100_000));
+      else dial(0).streams[1]?.deliver(new Uint8Array(100_000));
+      await clock.advance(1);
+      dial(1).serve();
+      await clock.advance(30_000);
+      expect(dials.map(({ methods }) => methods)).toEqual([['Exchange', 'Watch'], ['LeaseKeepAlive']]);
+    },
+  );
 
   it('counts as served only while all its streams are', async () => {
     const { clock, connections, dial } = await served(endpoints);
@@ -230,6 +244,13 @@ describe('ConnectionManager', () => {
     dial(0).state = undefined;
     await clock.advance(1_300);
     expect([1, 2, 3].map((index) => dial(index).at)).toEqual([800, 1_050, 1_300]);
+  });
+
+  it('tries a further endpoint every second while handshakes hang', async () => {
+    const { clock, dials, startStream } = setUp(['a:1', 'b:1', 'c:1', 'd:1', 'e:1']);
+    startStream('Exchange');
+    await clock.advance(4_000);
+    expect(new Set(dials.map(({ address }) => address)).size).toBe(5);
   });
 
   it('uses an established connection before it dials', async () => {

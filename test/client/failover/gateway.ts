@@ -16,6 +16,8 @@ export class Gateway implements Transport {
   pick: (method: string) => string;
   /** If false, the members behave like a release without heartbeats. */
   hasHeartbeats = true;
+  /** The option of the latest connection. */
+  expectsHeartbeats: boolean | undefined;
   dials = 0;
   unaryCalls = 0;
   openConnections = 0;
@@ -38,7 +40,8 @@ export class Gateway implements Transport {
     };
   }
 
-  connect(address: string): Connection {
+  connect(address: string, options?: { expectsHeartbeats?: boolean }): Connection {
+    this.expectsHeartbeats = options?.expectsHeartbeats;
     const { network, clock } = this.#cluster;
     this.dials += 1;
     this.openConnections += 1;

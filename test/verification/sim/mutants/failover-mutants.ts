@@ -195,7 +195,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('crash', 'follower'),
     test: { file: 'test/client/calls/own-cluster.slow.test.ts', title: 'when its cluster returns after' },
     hazard: 'A client works again many seconds after its cluster.',
-    replacements: [{ file: POLICY, find: '(isRefusing && !all', replace: '(isRefusing && all.length < 0 && !all' }],
+    replacements: [{ file: POLICY, find: '(isRefusing && isVacant', replace: '(isRefusing && all.length < 0' }],
   },
   {
     name: 'failover herd: streams use no established connection',
