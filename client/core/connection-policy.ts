@@ -18,8 +18,9 @@ const DIAL_BUDGET = 5;
 const GROWTH = 1.5;
 /** The cost of a dial that is unlikely to help, because most members fail or a handshake is in progress. */
 const UNLIKELY_COST = 4;
-/** The delays beside 1, 2 and 3 handshakes, in units of PATIENCE_MS. Dials never stop, because a proxy may have lost all. */
-const HANDSHAKE_FACTORS = [1, 1.5, 2.5];
+/** Beside this many handshakes, only a deadline keeps the dials frequent. They never stop, because a proxy may have lost all. */
+const HANDSHAKES_USUAL = 4;
+const HANDSHAKE_GROWTH_MAX = 2.5;
 
 /**
  * The state of one gRPC stream. The member reports `serving`, `leaderless` and `lagging`.
@@ -89,7 +90,8 @@ export class ConnectionPolicy {
   readonly #silent = new Set<string>();
   #intervalMs = HEARTBEAT_MS;
   #spent = 0;
-  #spentAt = -Infinity;
+  /** When a dial last used the budget. Unreachable advertised addresses must not delay the dials of the endpoints. */
+  readonly #spentAt = { any: -Infinity, endpoint: -Infinity };
   #lastDialed: string | undefined;
   /** When the client last recovered from a failure, or Infinity while it has not. */
   #recoveredAt = -Infinity;
@@ -149,7 +151,9 @@ export class ConnectionPolicy {
     Object.assign(this.#stateOf(address), { triedAt: now, pauseMs: 0 });
     this.#lastDialed = address;
     this.#jitter = this.#random.below(1_000) / 1_000;
-    if (cost > 0) [this.#spent, this.#spentAt, this.#recoveredAt] = [this.#spent + cost, now, Infinity];
+    if (cost === 0) return;
+    [this.#spent, this.#spentAt.any, this.#recoveredAt] = [this.#spent + cost, now, Infinity];
+    if (this.#members.configured.includes(address)) this.#spentAt.endpoint = now;
   }
 
   /** Returns the next step of a search, or undefined if it can only wait for its attempts. */
@@ -218,7 +222,8 @@ export class ConnectionPolicy {
       // A new client's endpoints may be stale, so its delay before a further endpoint does not grow.
       const counted =
         isEndpoint && isVacant && search.hadHeartbeats !== true ? Math.min(1, handshakes.length) : handshakes.length;
-      const paidAt = Math.max(waitingSince, this.#spentAt) + this.#dialDelayMs(search, counted);
+      const paidAt =
+        Math.max(waitingSince, this.#spentAt[isEndpoint ? 'endpoint' : 'any']) + this.#dialDelayMs(search, counted);
       // The addresses of one kind share the rate of retries.
       const retryAt = triedAt + shortened(pauseMs, delayMsMax) * (isEndpoint ? configured : advertised).length;
       if (hasMember || (attempts.length > 0 && !(isRefusing && isVacant)))
@@ -256,9 +261,11 @@ export class ConnectionPolicy {
     const { attempts, delayMsMax = Infinity } = search;
     const jittered = (ms: number): number => ms * (1 - this.#jitter / 4);
     const crowd = this.#intervalMs / HEARTBEAT_MS;
-    if (handshakes > HANDSHAKE_FACTORS.length) return jittered(DELAY_MS_MAX * crowd);
-    const factor = HANDSHAKE_FACTORS[handshakes - 1];
-    if (factor !== undefined) return jittered(Math.min(PATIENCE_MS, delayMsMax) * crowd * factor);
+    if (handshakes > 0) {
+      const factor = Math.min(GROWTH ** (handshakes - 1), HANDSHAKE_GROWTH_MAX);
+      const usualMs = handshakes < HANDSHAKES_USUAL ? PATIENCE_MS * factor : DELAY_MS_MAX;
+      return jittered(crowd * Math.min(usualMs, delayMsMax * factor));
+    }
     const delayMs = Math.min(DELAY_MS_MAX, this.#stepMs(search) * GROWTH ** Math.max(0, this.#spent - DIAL_BUDGET));
     if (this.#isOutage(attempts))
       return Math.max(this.spreadMs, jittered(Math.min(DELAY_MS_MAX, UNLIKELY_COST * delayMs)));

@@ -94,10 +94,10 @@ function setUp(endpoints = ['a:1'], seed = 1) {
   return { ...options, dials, dial, network, startStream };
 }
 
-function keepLease(setup: ReturnType<typeof setUp>): void {
+function keepLease(setup: ReturnType<typeof setUp>, ttlMs = 600_000): void {
   const keeper = new LeaseKeeper(setup);
   const events = { onRenewed: ignore, onRisk: ignore, onLost: ignore };
-  keeper.verify(keeper.keep({ id: leaseIdFrom(1n), sent: momentOf(setup.clock), ttlMs: 600_000 }, events));
+  keeper.verify(keeper.keep({ id: leaseIdFrom(1n), sent: momentOf(setup.clock), ttlMs }, events));
 }
 
 /** Returns a client with two streams and a keepalive stream, which are served. */
@@ -251,6 +251,18 @@ describe('ConnectionManager', () => {
     startStream('Exchange');
     await clock.advance(4_000);
     expect(new Set(dials.map(({ address }) => address)).size).toBe(5);
+  });
+
+  it('dials its endpoint every few seconds for an overdue lease, although handshakes hang', async () => {
+    const setup = setUp();
+    const { clock, rotation, dials } = setup;
+    rotation.learn(['unreachable:1']);
+    keepLease(setup, 10_000);
+    while (clock.now() < 9_800) {
+      for (const one of dials) if (one.address !== 'a:1') one.close();
+      await clock.advance(10);
+    }
+    expect(dials.findLast(({ address }) => address === 'a:1')?.at).toBeGreaterThan(7_500);
   });
 
   it('uses an established connection before it dials', async () => {

@@ -8,7 +8,7 @@ const WATCH_ROUNDS = 3;
 const LOCK_ROUNDS = 2;
 /** A lease with the default TTL has at least this long left when its connection breaks. */
 const LEASE_LEFT_MS = 6_000;
-const CONNECTIONS = { untilRecovery: 4, afterward: 2, perFurtherRestart: 2 } as const;
+const CONNECTIONS = { untilRecovery: 4, afterward: 2, perFurtherRestart: 2, forLease: 1 } as const;
 
 export interface Limits {
   /** The time from the cluster's first write until every watch has delivered it. */
@@ -24,7 +24,10 @@ export function limitsOf({ fault, clients, rate }: FleetScenario, outageMs: numb
   const members = fault === 'leader kill' || fault === 'rolling restart' ? 2 : 3;
   // A round is the time in which the running members complete one handshake for every client.
   const roundMs = (1_000 * clients) / (rate * members);
-  const connections = CONNECTIONS.untilRecovery + (fault === 'rolling restart' ? 2 * CONNECTIONS.perFurtherRestart : 0);
+  // A client dials once more before its lease ends, because a proxy may have lost the earlier handshakes.
+  const forLease = roundMs >= LEASE_LEFT_MS ? CONNECTIONS.forLease : 0;
+  const connections =
+    CONNECTIONS.untilRecovery + forLease + (fault === 'rolling restart' ? 2 * CONNECTIONS.perFurtherRestart : 0);
   return {
     recoveryMs: RESUME_MS + WATCH_ROUNDS * roundMs,
     connections,
