@@ -143,7 +143,11 @@ export class ConnectionPolicy {
 
   lost(address: string, hasServed: boolean, now: number): void {
     const state = this.#stateOf(address);
-    Object.assign(state, { triedAt: now, pauseMs: state.backoff.failed(), isRefusing: !hasServed });
+    Object.assign(state, {
+      triedAt: now,
+      pauseMs: state.backoff.failed(),
+      isRefusing: !hasServed,
+    });
     this.#recoveredAt = Infinity;
   }
 
@@ -260,11 +264,11 @@ export class ConnectionPolicy {
   #dialDelayMs(search: Search<ConnectionFacts>, handshakes: number): number {
     const { attempts, delayMsMax = Infinity } = search;
     const jittered = (ms: number): number => ms * (1 - this.#jitter / 4);
-    const crowd = this.#intervalMs / HEARTBEAT_MS;
     if (handshakes > 0) {
       const factor = Math.min(GROWTH ** (handshakes - 1), HANDSHAKE_GROWTH_MAX);
       const usualMs = handshakes < HANDSHAKES_USUAL ? PATIENCE_MS * factor : DELAY_MS_MAX;
-      return jittered(crowd * Math.min(usualMs, delayMsMax * factor));
+      // With more clients, the queue is longer, and a further dial of each also adds more to it.
+      return jittered((this.#intervalMs / HEARTBEAT_MS) ** 2 * Math.min(usualMs, delayMsMax * factor));
     }
     const delayMs = Math.min(DELAY_MS_MAX, this.#stepMs(search) * GROWTH ** Math.max(0, this.#spent - DIAL_BUDGET));
     if (this.#isOutage(attempts))

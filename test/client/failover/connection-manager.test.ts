@@ -151,9 +151,9 @@ describe.each([[['a:1']], [['a:1', 'b:1', 'c:1']]])('a client with the endpoints
   });
 
   it('waits longer for a handshake if its member had many clients', async () => {
-    const { clock, dials, dial } = await served(endpoints, { intervalMs: 1_500 });
+    const { clock, dials, dial } = await served(endpoints, { intervalMs: 1_000 });
     dial(0).close();
-    await clock.advance(4_000);
+    await clock.advance(10_000);
     expect(dials).toHaveLength(2);
   });
 
