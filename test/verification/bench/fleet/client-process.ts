@@ -1,6 +1,7 @@
 /** A child process that runs a part of the fleet. */
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
+import tls, { type ConnectionOptions } from 'node:tls';
 import { serve } from '../../../harness/remote-process.js';
 import { importSdk } from '../clients.js';
 import { type FleetTarget, type Instance, startInstance } from './instances.js';
@@ -22,6 +23,11 @@ export interface ClientCounts {
 
 // tsx enables source maps, which would make the clients' errors more expensive than in an application.
 process.setSourceMapsEnabled(false);
+// `etcd3` sends an IP address as the TLS server name, which recent releases of Node.js refuse. Its login has no option for it.
+const { connect } = tls;
+Object.assign(tls, {
+  connect: (options: ConnectionOptions, onSecure: () => void) => connect({ ...options, servername: '' }, onSecure),
+});
 // Only a regular exit writes a CPU profile.
 process.once('SIGTERM', () => process.exit());
 

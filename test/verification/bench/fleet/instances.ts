@@ -66,8 +66,6 @@ async function startEtcd({ endpoints, tls, auth }: FleetTarget, number: number):
   const client = new Etcd3({
     // With one target for all members, grpc-js keeps one connection. With a list, `etcd3` connects to every member.
     hosts: `ipv4:${endpoints.map((_, index) => endpoints[(number + index) % endpoints.length]).join()}`,
-    // Recent releases of Node.js refuse an IP address as the TLS server name.
-    grpcOptions: { 'grpc.ssl_target_name_override': 'localhost' },
     credentials: {
       rootCertificate: Buffer.from(tls.ca),
       certChain: Buffer.from(tls.cert),
