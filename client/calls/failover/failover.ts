@@ -153,7 +153,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
     return {
       attempts,
       startedAt: this.#startedAt,
-      waitingSince: Math.max(this.#startedAt, ...attempts.map((link) => link.progressAt)),
+      waitingSince: attempts.reduce((latest, link) => Math.max(latest, link.progressAt), this.#startedAt),
       hadHeartbeats: this.#hadHeartbeats,
       delayMsMax: this.#hooks.delayMsMax?.(attempts.length > 0),
       refusals: this.#refusals,
