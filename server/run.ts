@@ -11,7 +11,7 @@ import type { Environment } from './config/config-sources.js';
 import { etcdDataRefusal } from './bootstrap/etcd-data.js';
 import { FatalError, type ExitReason } from './host/exit-codes.js';
 import { leaveMsMax } from './membership/leave.js';
-import type { Clock } from './lib/clock.js';
+import type { Clock, Timer } from './lib/clock.js';
 import type { Logger } from './lib/logger.js';
 import type { LogSettings, ProcessLogger } from './host/pino-logger.js';
 import type { RunningServer } from './host/running-server.js';
@@ -87,6 +87,11 @@ async function runMember(host: HostProcess, logger: Logger, config: ServerConfig
   host.onUncaught(fail);
   const started = start(config, { logger, signal: stopping.signal });
   const timeoutMs = config.leavesOnScaleDown ? leaveMsMax + stopTimeoutMs : stopTimeoutMs;
+  const startTimeout = (): Timer =>
+    host.clock.setTimer(() => {
+      logger.error('the shutdown timed out: exiting', { timeoutMs });
+      ended.resolve('stopForced');
+    }, timeoutMs);
   let isStopping = false;
   host.onSignal((signal) => {
     if (signal === 'SIGHUP' && !host.hasTerminal) {
@@ -98,19 +103,17 @@ async function runMember(host: HostProcess, logger: Logger, config: ServerConfig
     if (isStopping) return ended.resolve('stopForced');
     isStopping = true;
     stopping.abort();
-    host.clock.setTimer(() => {
-      logger.error('the shutdown timed out: exiting', { timeoutMs });
-      ended.resolve('stopForced');
-    }, timeoutMs);
+    const timer = startTimeout();
+    const stop = async (server: RunningServer): Promise<void> => {
+      // The move has a time limit of its own.
+      timer.cancel();
+      await server.moveClients?.();
+      startTimeout();
+      await server.stop();
+      ended.resolve('stopped');
+    };
     // Stop the member once it has started. If the start failed, its error has already been reported.
-    started.then(
-      (server) =>
-        server
-          .stop()
-          .then(() => ended.resolve('stopped'))
-          .catch(fail),
-      () => undefined,
-    );
+    started.then(stop, () => undefined).catch(fail);
   });
   started.then((server) => server.done).then(ended.resolve, fail);
   return ended.promise;

@@ -9,7 +9,7 @@ import type {
   UnaryDone,
   UnaryOptions,
 } from '../client/transport/transport.js';
-import { readKeepAliveResponse } from '../client/wire/lease-wire.js';
+import { KEEP_ALIVE, readKeepAliveResponse } from '../client/wire/lease-wire.js';
 import { serverFrame } from '../client/wire/server-frames.js';
 import type { Random } from '../server/lib/random.js';
 import type { InProcessServer } from '../server/rpc/call/in-process.js';
@@ -32,7 +32,6 @@ export interface ClientTransportDeps {
 }
 
 const SESSION = '/quorate.v1.Session/Exchange';
-const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
 /** The number of unread frames at which a member stops writing to a stream. */
 const WINDOW_FRAMES = 64;
 const TIMED_OUT: CallStatus = { name: 'DEADLINE_EXCEEDED', text: 'the deadline passed', wasSent: true };

@@ -21,15 +21,25 @@ const UNLIKELY_COST = 4;
 /** Beside this many handshakes, only a deadline keeps the dials frequent. They never stop, because a proxy may have lost all. */
 const HANDSHAKES_USUAL = 4;
 const HANDSHAKE_GROWTH_MAX = 2.5;
+/** The backoffs are forgotten beyond this many addresses, as after years of replaced members. */
+const ADDRESSES_MAX = 1_000;
 
 /**
- * The state of one gRPC stream. The member reports `serving`, `leaderless` and `lagging`.
+ * The state of one gRPC stream. The member reports `serving`, `stopping`, `leaderless` and `lagging`.
  * - `opening`: the member has sent nothing yet.
  * - `silent`: a message is late.
  * - `overdue`: the member is alive, but a response is late.
  * - `congested`: the member is serving, but bulk data on the connection could delay this stream's keepalives.
  */
-export type LinkState = 'serving' | 'congested' | 'overdue' | 'lagging' | 'opening' | 'leaderless' | 'silent';
+export type LinkState =
+  | 'serving'
+  | 'congested'
+  | 'stopping'
+  | 'overdue'
+  | 'lagging'
+  | 'opening'
+  | 'leaderless'
+  | 'silent';
 
 /** The states of a connection, best first. An `idle` one is established and has no stream that shows more. */
 const HEALTHS = ['serving', 'idle', 'handshaking', 'connecting', 'resolving', 'failing', 'unusable'] as const;
@@ -70,7 +80,7 @@ interface Dial {
   readonly cost: number;
 }
 
-/** What a stream does next, at the monotonic time `at`. */
+/** A dial, or the use of an existing connection, at the monotonic time `at`. */
 type Step<C> = Dial | { readonly at: number; readonly connection: C };
 
 interface AddressState {
@@ -252,8 +262,9 @@ export class ConnectionPolicy {
     return shuffled.toSorted((a, b) => kindOf(a) - kindOf(b) || triedAt(a) - triedAt(b) || 0);
   }
 
-  #spreadMsFor({ delayMsMax = Infinity }: Search<unknown>): number {
-    return Math.min(delayMsMax, this.spreadMs);
+  /** A stopping member spreads its clients' moves itself. */
+  #spreadMsFor({ attempts, delayMsMax = Infinity }: Search<unknown>): number {
+    return attempts.some(({ state }) => state === 'stopping') ? 0 : Math.min(delayMsMax, this.spreadMs);
   }
 
   #stepMs({ hadHeartbeats, delayMsMax = Infinity }: Search<unknown>): number {
@@ -291,6 +302,7 @@ export class ConnectionPolicy {
       pauseMs: 0,
       isRefusing: false,
     };
+    if (this.#addresses.size > ADDRESSES_MAX) this.#addresses.clear();
     this.#addresses.set(address, state);
     return state;
   }

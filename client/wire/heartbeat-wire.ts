@@ -4,7 +4,7 @@ import { decoded } from './generated-message.js';
 
 export interface Heartbeat {
   readonly memberId: bigint;
-  readonly state: 'serving' | 'leaderless' | 'lagging';
+  readonly state: 'serving' | 'stopping' | 'leaderless' | 'lagging';
   /** The longest time between two messages on the stream. */
   readonly intervalMs: number;
   /** How much of the stream's requests the member has received. Undefined before release 0.5.0. */
@@ -24,5 +24,6 @@ export function readHeartbeat(bytes: Uint8Array): Heartbeat | undefined {
   const { heartbeat } = decoded(HeartbeatFrame, bytes);
   if (heartbeat === undefined) return undefined;
   if (heartbeat.state === ServingState.SERVING) return { ...heartbeat, state: 'serving' };
+  if (heartbeat.state === ServingState.STOPPING) return { ...heartbeat, state: 'stopping' };
   return { ...heartbeat, state: heartbeat.state === ServingState.LEADERLESS ? 'leaderless' : 'lagging' };
 }

@@ -5,6 +5,7 @@ import type { RunningServer } from '../host/running-server.js';
 import { systemClock, waitAtMost } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Fatal } from '../node/fatal.js';
+import { moveClients } from './move-clients.js';
 import type { IdentityFile } from '../storage/data-dir/identity.js';
 import { Scrubber } from '../storage/scrubber.js';
 import { exitReasonForFatal } from '../wiring/exit-mapping.js';
@@ -13,7 +14,7 @@ import { recordRemoval, REMOVED_MESSAGE } from './removal.js';
 import type { StartContext } from './start-context.js';
 import type { Services } from './start-services.js';
 
-/** Time that requests in flight get to finish during a shutdown, which may take 5 s in all. */
+/** Time that requests in flight get to finish during a shutdown, which may take 5 s after `moveClients`. */
 const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
@@ -83,6 +84,7 @@ export function supervise(
     inProcess: clients.inProcess,
     door: clients.inProcess,
     done: done.promise,
+    moveClients: () => moveClients({ heartbeats: clients.heartbeats, node, clock: systemClock, logger }),
     async stop() {
       stopping ??= leave();
       await stopping;

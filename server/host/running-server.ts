@@ -18,6 +18,8 @@ export interface RunningServer {
   readonly door: InProcessTransport;
   /** Resolves with the exit reason when the member has stopped, on request or after a failure. Never rejects. */
   readonly done: Promise<ExitReason>;
+  /** Call it before `stop`, to move hundreds of SDK clients to the other members gradually. Takes at most 22 s. */
+  moveClients?(): Promise<void>;
   /** Lets requests in flight finish, then closes the ports and the store. Idempotent. */
   stop(): Promise<void>;
 }

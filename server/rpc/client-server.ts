@@ -10,6 +10,7 @@ import type { Traffic } from '../stats/traffic.js';
 import type { LeaseMember } from '../member/lease-member.js';
 import type { Certificates } from '../tls/certificates.js';
 import {
+  type ClientServices,
   type ClientServicesOptions,
   receiveOverheadBytes,
   registerClientServices,
@@ -65,7 +66,7 @@ export interface ClientServerOptions extends ClientServicesOptions {
   readonly onHandshakeWait?: (ms: number) => void;
 }
 
-export interface ClientServer {
+export interface ClientServer extends Pick<ClientServices, 'heartbeats'> {
   /** Opens streams of Quorate's session protocol (session.proto) directly, without gRPC. */
   readonly sessions: SessionSource;
   /** Calls the services from within this process. */
@@ -125,7 +126,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     const bound = await httpOnly?.listeners.listen(listenHttp);
     if (bound !== undefined) logger.info('serving HTTP', { clientHttpUrls: bound.map(({ url }) => url) });
     let stopped: Promise<void> | undefined;
-    return { addresses, sessions: services.sessions, inProcess, stop: (graceMs) => (stopped ??= stop(graceMs)) };
+    return { ...services, addresses, inProcess, stop: (graceMs) => (stopped ??= stop(graceMs)) };
   } catch (error) {
     plainHttp?.drain();
     ports.forEach(closePort);

@@ -84,6 +84,7 @@ export interface ClientServicesOptions {
 
 export interface ClientServices {
   readonly sessions: SessionSource;
+  readonly heartbeats: Heartbeats;
   /** Fails new requests and long-running calls with STOPPED. Resolves when all other requests have finished. */
   stop(): Promise<void>;
 }
@@ -153,6 +154,7 @@ export function registerClientServices(
   serveSessions(streams, sessions, auth);
   return {
     sessions,
+    heartbeats,
     stop() {
       const idle = limiter.close();
       longCalls.stop();

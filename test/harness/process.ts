@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
-const stopGraceMs = 10_000;
+const stopGraceMs = 30_000;
 const running = new Set<ChildProcess>();
 
 process.on('exit', () => {

@@ -21,6 +21,7 @@ const ELECTION_CODES: ReadonlySet<string> = new Set(['NO_LEADER', 'TIMEOUT']);
 const RANKS: Readonly<Record<LinkState, number>> = {
   serving: 5,
   congested: 4,
+  stopping: 3,
   overdue: 3,
   lagging: 3,
   opening: 2,
@@ -28,6 +29,7 @@ const RANKS: Readonly<Record<LinkState, number>> = {
   silent: 0,
 };
 const PROBLEMS: { readonly [State in LinkState]?: string } = {
+  stopping: 'the member is stopping',
   overdue: 'the member is not making progress',
   lagging: 'the member does not apply entries in time',
   opening: 'no answer',

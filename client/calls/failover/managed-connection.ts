@@ -15,6 +15,7 @@ import { KEEP_ALIVE } from '../../wire/lease-wire.js';
 import { classifyStatus } from '../call-faults.js';
 import { STALL_MS } from './patient-timer.js';
 
+const FAILING_STATES: readonly LinkState[] = ['stopping', 'overdue', 'lagging', 'leaderless'];
 /** A slow unary call that ends with one of these statuses suggests a bad member. */
 const STALLED_STATUSES: ReadonlySet<string> = new Set(['DEADLINE_EXCEEDED', 'UNAVAILABLE', 'CANCELLED']);
 /** A connection that carries this many bytes within PATIENCE_MS could delay keepalives. */
@@ -47,8 +48,8 @@ export class ManagedConnection implements Connection, ConnectionFacts {
   deliveredBytes = 0;
   readonly #inner: Connection;
   readonly #hooks: ConnectionHooks;
-  /** The number of links in each state. */
-  readonly #links = { serving: 0, congested: 0, overdue: 0, lagging: 0, opening: 0, leaderless: 0, silent: 0 };
+  /** The number of links in each state that has any. */
+  readonly #links = new Map<LinkState, number>();
   #hasResponded = false;
   #recent = { bytes: 0, since: -Infinity };
 
@@ -70,23 +71,22 @@ export class ManagedConnection implements Connection, ConnectionFacts {
 
   get health(): Health {
     const { phase } = this;
-    const { serving, congested, overdue, lagging, leaderless, silent } = this.#links;
-    if (this.isRetired || phase === 'closed' || silent > 0) return 'unusable';
+    if (this.isRetired || phase === 'closed' || this.#links.has('silent')) return 'unusable';
     if (phase !== 'established') return phase;
     if (!this.#hasResponded && this.calls > 0) return 'handshaking';
-    if (overdue + lagging + leaderless > 0 || this.isSuspect) return 'failing';
-    return serving + congested > 0 ? 'serving' : 'idle';
+    if (this.isSuspect || FAILING_STATES.some((state) => this.#links.has(state))) return 'failing';
+    return this.#links.has('serving') || this.#links.has('congested') ? 'serving' : 'idle';
   }
 
   get hasLinks(): boolean {
-    return Object.values(this.#links).some((count) => count > 0);
+    return this.#links.size > 0;
   }
 
   /** Records a link's change of state. `from` is undefined for a new link, and `to` for a closed one. */
   report(from: LinkState | undefined, to: LinkState | undefined, heartbeat: Heartbeat | undefined): void {
     const before = this.health;
-    if (from !== undefined) this.#links[from] -= 1;
-    if (to !== undefined) this.#links[to] += 1;
+    if (from !== undefined) this.#count(from, -1);
+    if (to !== undefined) this.#count(to, 1);
     this.memberId = heartbeat?.memberId ?? this.memberId;
     this.#hooks.onLink(to ?? from ?? 'opening', heartbeat);
     if (this.health !== before) this.#hooks.onChange();
@@ -158,6 +158,12 @@ export class ManagedConnection implements Connection, ConnectionFacts {
   close(): void {
     this.isRetired = true;
     this.#inner.close();
+  }
+
+  #count(state: LinkState, change: number): void {
+    const count = (this.#links.get(state) ?? 0) + change;
+    if (count > 0) this.#links.set(state, count);
+    else this.#links.delete(state);
   }
 
   #received(bytes: number, mayBeBulk = true): void {

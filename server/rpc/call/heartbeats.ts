@@ -44,6 +44,8 @@ interface Subscriber {
   isFull: boolean;
   /** True until the stream has been sent the current state. */
   isOutdated: boolean;
+  /** True if the stream's heartbeats report the shutdown. */
+  isLeaving: boolean;
 }
 
 export class Heartbeats {
@@ -53,6 +55,7 @@ export class Heartbeats {
   readonly #waiting = new Set<() => void>();
   #timer: Timer | undefined;
   #tick = 0;
+  #isStopping = false;
   #isStopped = false;
 
   constructor(deps: HeartbeatsDeps) {
@@ -78,6 +81,7 @@ export class Heartbeats {
       receivedBytes: 0,
       isFull: false,
       isOutdated: true,
+      isLeaving: this.#isStopping,
     };
     this.#subscribers.add(subscriber);
     if (this.#timer === undefined) this.#scheduleTick();
@@ -118,6 +122,21 @@ export class Heartbeats {
         reader.closed(failure);
       },
     };
+  }
+
+  get streamCount(): number {
+    return this.#subscribers.size;
+  }
+
+  /** Reports the shutdown on all later streams, and on open ones until `count` of them report it. */
+  announceStop(count: number): void {
+    this.#isStopping = true;
+    const staying = [...this.#subscribers].filter(({ isLeaving }) => !isLeaving);
+    const room = Math.max(0, count - (this.#subscribers.size - staying.length));
+    // The streams of a connection leave together, so that they share one dial.
+    const next = staying.sort((a, b) => a.phase - b.phase).slice(0, room);
+    for (const subscriber of next) subscriber.isLeaving = subscriber.isOutdated = true;
+    this.#send(next);
   }
 
   /** Stops the heartbeats at shutdown, and passes the waiting streams to their services, which end them. */
@@ -180,9 +199,9 @@ export class Heartbeats {
     for (const subscriber of subscribers) {
       if (subscriber.isFull) continue;
       const receivedBytes = BigInt(subscriber.receivedBytes + (subscriber.stream.partialBytes?.() ?? 0));
-      const frame = encodeMessage(HeartbeatFrame, {
-        heartbeat: { memberId, state: WIRE_STATES[member.servingState], intervalMs, receivedBytes },
-      });
+      const isStopping = subscriber.isLeaving && member.servingState === 'serving';
+      const state = isStopping ? ServingState.STOPPING : WIRE_STATES[member.servingState];
+      const frame = encodeMessage(HeartbeatFrame, { heartbeat: { memberId, state, intervalMs, receivedBytes } });
       subscriber.intervalTicks = ticks;
       subscriber.awaitsResponse = false;
       subscriber.isOutdated = false;

@@ -157,6 +157,16 @@ describe.each([[['a:1']], [['a:1', 'b:1', 'c:1']]])('a client with the endpoints
     expect(dials).toHaveLength(2);
   });
 
+  it('leaves a stopping member at once, however many clients it has, and uses it until another serves', async () => {
+    const { clock, dials, dial } = await served(endpoints, { intervalMs: 3_000 });
+    dial(0).state = ServingState.STOPPING;
+    await clock.advance(100);
+    expect(dials.map(({ methods }) => methods.length)).toEqual([3, 3]);
+    dial(1).serve();
+    await clock.advance(100);
+    expect(dials.map(({ methods }) => methods.length)).toEqual([0, 3]);
+  });
+
   it('dials again within a heartbeat interval if the TCP connection does not open', async () => {
     const { clock, dial, network } = await served(endpoints);
     network.phase = 'connecting';

@@ -26,6 +26,8 @@ export const ServingState = {
   LEADERLESS: 2,
   /** LAGGING - The member does not apply the committed entries in time. */
   LAGGING: 3,
+  /** STOPPING - The member still serves the stream, but is about to stop. The client should move it now. Since 0.6.0. */
+  STOPPING: 4,
   UNRECOGNIZED: -1,
 } as const;
 
@@ -36,6 +38,7 @@ export namespace ServingState {
   export type SERVING = typeof ServingState.SERVING;
   export type LEADERLESS = typeof ServingState.LEADERLESS;
   export type LAGGING = typeof ServingState.LAGGING;
+  export type STOPPING = typeof ServingState.STOPPING;
   export type UNRECOGNIZED = typeof ServingState.UNRECOGNIZED;
 }
 

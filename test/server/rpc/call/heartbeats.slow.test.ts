@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { readHeartbeat } from '../../../../client/wire/heartbeat-wire.js';
+import { moveClients, MOVING_STREAMS_MAX } from '../../../../server/bootstrap/move-clients.js';
 import type { ServingState } from '../../../../server/member/member.js';
 import { Heartbeats, HEARTBEATS_PER_SECOND_MAX } from '../../../../server/rpc/call/heartbeats.js';
 import { IGNORING_READER, type ServeStream } from '../../../../server/rpc/call/message-stream.js';
@@ -45,6 +46,44 @@ function start() {
   };
   return { clock, member, heartbeats, become, open };
 }
+
+describe('moveClients', () => {
+  /** Each client leaves `moveMs` after its member has reported the shutdown. */
+  async function move(count: number, moveMs: number, voters = [1n, 2n, 3n]) {
+    const { clock, heartbeats, open } = start();
+    const streams = new Set(Array.from({ length: count }, (_, n) => open({ address: `client:${n >> 1}` })));
+    const result = { ms: -1, transfers: 0, mostMoving: 0 };
+    const node = { status: () => ({ conf: { voters } }) as never, handOver: async () => void (result.transfers += 1) };
+    void moveClients({ heartbeats, node, clock, logger: { info: () => undefined } }).then(
+      () => (result.ms = clock.now()),
+    );
+    while (result.ms < 0) {
+      await clock.advance(100);
+      const moving = [...streams].filter(({ sent }) => sent.at(-1)?.state === 'stopping');
+      result.mostMoving = Math.max(result.mostMoving, moving.length);
+      for (const stream of moving) {
+        if (!stream.sent.some(({ state, at }) => state === 'stopping' && at + moveMs <= clock.now())) continue;
+        streams.delete(stream);
+        stream.reader.closed();
+      }
+    }
+    return { ...result, left: streams.size, next: open().sent[0]?.state };
+  }
+
+  it('moves the streams in groups, as fast as they leave', async () => {
+    expect(await move(1_000, 950)).toEqual({ ms: 3_050, transfers: 1, mostMoving: 250, left: 250, next: 'stopping' });
+  });
+
+  it('gives up after 3 s without progress, and after 22 s in all', async () => {
+    expect(await move(1_000, Infinity)).toMatchObject({ ms: 3_000, left: 1_000 });
+    expect(await move(4_000, 2_450)).toMatchObject({ ms: 22_000, left: 2_000 });
+  });
+
+  it('does not delay a member with few streams, or the only member', async () => {
+    expect(await move(MOVING_STREAMS_MAX, 0)).toMatchObject({ ms: 0, transfers: 0, next: 'serving' });
+    expect(await move(1_000, 0, [1n])).toMatchObject({ ms: 0, transfers: 0, next: 'serving' });
+  });
+});
 
 describe('Heartbeats', () => {
   it('sends the state at the start, every 250 ms and at each change, until the stream closes', async () => {

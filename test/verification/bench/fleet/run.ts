@@ -1,4 +1,4 @@
-/** The `fleet` benchmark: what many TLS clients cost, and how they recover when they reconnect together. */
+/** The `fleet` benchmark: the CPU time for many TLS clients, and their recovery when they reconnect together. */
 import { getPriority, setPriority } from 'node:os';
 import type { Subject } from '../failures/selection.js';
 import { measureIdle, measureStart, usageOf } from './cost.js';
