@@ -1,4 +1,3 @@
-import { createDeferred } from '#common/deferred.js';
 import type { Admin } from './admin/admin.js';
 import type { CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
@@ -27,6 +26,7 @@ import { RequestOrder } from './recipes/locks/request-order.js';
 import { WebLocks } from './recipes/locks/web-locks.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
 import { checkStringName } from './recipes/runtime/arguments.js';
+import { Closing, closeTimeoutOf } from './recipes/runtime/closing.js';
 import { RunningTasks } from './recipes/runtime/running-tasks.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
 import { Mutex, type MutexOptions } from './recipes/locks/mutex.js';
@@ -99,7 +99,7 @@ export interface ClientStats extends Omit<CallerStats, 'dropped'> {
 const CLOSE_MS = 5_000;
 /** Minimum time that `close` allows for revoking leases, even if running jobs used up its timeout. */
 const LEAVE_MS = 900;
-/** The most time for revoking leases in an outage. It covers an election, and a callback may have waited already. */
+/** Without a `timeout`, the most time for revoking leases in an outage. It covers an election. */
 const OUTAGE_LEAVE_MS = 3_000;
 /** The most services whose registry one client uses. Each that it reads keeps a watch open. */
 const REGISTRIES_MAX = 1_000;
@@ -133,12 +133,15 @@ export class Client implements AsyncDisposable {
   readonly #tasks = new RunningTasks();
   readonly #watches: OpenWatches;
   readonly #watchLoop: OpenWatch = (range, options) => this.watch(range, options);
-  #closing: Promise<void> | undefined;
+  readonly #watchWait: OpenWatch = (range, options) => this.#openWatch(range, options, 'wait');
+  readonly #closing: Closing;
 
   /** @internal Use `connect`. */
   constructor(deps: ClientDeps) {
     this.#deps = deps;
     this.admin = deps.admin;
+    this.#closing = new Closing({ ...deps, tasks: this.#tasks });
+    const { endLoop } = this.#closing;
     const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
     this.#txnDeps = kvDeps;
     this.kv = new Kv(kvDeps);
@@ -151,6 +154,7 @@ export class Client implements AsyncDisposable {
       cachedLocks: { count: 0 },
       observers: { count: 0 },
       tasks: this.#tasks,
+      endLoop,
     };
     const storedName = (name: string): Buffer => this.#inNamespace(`mutex/${name}`);
     this.#nameKinds = new NameKinds(deps.logger);
@@ -163,12 +167,14 @@ export class Client implements AsyncDisposable {
       pool: this.#pool,
       leases: this.lease,
       tasks: this.#tasks,
+      endLoop,
     };
     this.#idBlocks = new Reservations(deps.clock);
     this.#permits = new Reservations(deps.clock);
     const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
     this.schedules = new Schedules({ ...this.#recipeDeps, lock, memberTime: deps.memberWallTime });
     this.#watches = new OpenWatches({
+      endLoop,
       open: deps.openWatch,
       read: (range, options) => this.kv.list(range, options),
       pause: (failures, signal) => pause(deps.clock, backoffMs(failures, deps.random), signal),
@@ -180,7 +186,7 @@ export class Client implements AsyncDisposable {
    * `connected`. A client of etcd has no session to observe, and once it is `connected`, it stays so until it closes.
    */
   get state(): ClientState {
-    return this.#closing === undefined ? this.#deps.state() : 'closed';
+    return this.#closing.hasBegun ? 'closed' : this.#deps.state();
   }
 
   /**
@@ -231,13 +237,13 @@ export class Client implements AsyncDisposable {
   /** Returns a barrier: `enter` blocks until `count` participants have entered. */
   barrier(name: string): Barrier {
     checkOptions(this.#deps, 'client.barrier', arguments[1], {});
-    return new Barrier({ ...this.#recipeDeps, watch: this.#watchLoop }, name);
+    return new Barrier({ ...this.#recipeDeps, watch: this.#watchWait }, name);
   }
 
   /** Returns a latch that opens when all participants have counted down. Clients must list the same participants. */
   latch(name: string, participants: readonly string[]): Latch {
     checkOptions(this.#deps, 'client.latch', arguments[2], {});
-    return new Latch({ ...this.#recipeDeps, watch: this.#watchLoop }, name, participants);
+    return new Latch({ ...this.#recipeDeps, watch: this.#watchWait }, name, participants);
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
@@ -362,7 +368,7 @@ export class Client implements AsyncDisposable {
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     checkOptions(this.#deps, 'client.watch', options, WATCH_OPTIONS);
-    return this.#openWatch(range, options, 'application');
+    return this.#openWatch(range, options, 'loop');
   }
 
   /** Returns a typed view of the keys under `prefix`, whose values are validated against the schema `options.value`. */
@@ -396,20 +402,13 @@ export class Client implements AsyncDisposable {
    * meanwhile. If they use all of that time, revoking the leases takes at most one more second. `close` is idempotent and
    * never rejects.
    *
-   * Inside a callback, or in a handler that the callback has registered, `close` resolves when the other callbacks have
-   * ended. The callback keeps its lock, and the client finishes closing when it has returned or `timeout` has passed.
+   * `close` does not wait for a callback that awaits it. A lock, `once`, election or cron callback that awaits the first
+   * call loses its lock. For any other awaiting callback, `close` resolves when the other callbacks and the pending
+   * writes have ended, and the client finishes closing when the callback has returned.
    */
   close(options: { readonly timeout?: number } = {}): Promise<void> {
-    checkOptions({ logger: this.#deps.logger }, 'client.close', options, { timeout: true });
-    const { timeout = CLOSE_MS } = options;
-    const callers = this.#tasks.callers();
-    if (this.#closing === undefined) {
-      // Set the promise first, because a listener of a `stopSignal` may call `close` again.
-      const { promise, resolve, reject } = createDeferred<void>();
-      this.#closing = promise;
-      this.#close(Math.max(0, Number(timeout) || 0)).then(resolve, reject);
-    }
-    return callers.length > 0 ? Promise.race([this.#closing, this.#tasks.waitForOthers(callers)]) : this.#closing;
+    const timeoutMs = closeTimeoutOf(this.#deps.logger, options);
+    return this.#closing.begin(() => this.#close(timeoutMs));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -421,7 +420,7 @@ export class Client implements AsyncDisposable {
    * reject with CLOSED. Pending calls do so only if `detail` is given.
    */
   abandon(detail?: string): void {
-    this.#closing ??= Promise.resolve();
+    void this.#closing.begin(() => Promise.resolve());
     this.#watches.refuseNew();
     this.#deps.abandon(detail);
   }
@@ -443,22 +442,24 @@ export class Client implements AsyncDisposable {
     return this.#watches.create(range, options, reader);
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  async #close(givenMs: number | undefined): Promise<void> {
+    const timeoutMs = givenMs ?? CLOSE_MS;
     const { caller, clock, board, memberEnded, end } = this.#deps;
     const deadlineAt = clock.now() + timeoutMs;
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));
     // A callback may be inside a watch loop, latch or barrier, which must end for it to return. Mirrors keep working.
-    this.#watches.close('application');
+    this.#watches.close('recipe');
     this.schedules.close();
     await waitAtMost(clock, timeoutMs, this.#tasks.stopAll());
     this.#watches.refuseNew();
     this.#watches.close();
     this.#pool.close();
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
-    const revokeMs = this.#deps.state() === 'connected' ? leftMs : Math.min(leftMs, OUTAGE_LEAVE_MS);
+    const isPatient = givenMs !== undefined || this.#deps.state() === 'connected';
+    const revokeMs = isPatient ? leftMs : Math.min(leftMs, OUTAGE_LEAVE_MS);
     const endAt = clock.now() + leftMs;
-    await this.lease.revokeAll(revokeMs, () => caller.close(Math.max(0, endAt - clock.now())));
+    await this.lease.revokeAll(revokeMs, () => caller.close(Math.max(0, endAt - clock.now())), isPatient);
     end();
     board.close();
   }

@@ -48,6 +48,7 @@ import { checkOptions, findUnknownOptions, rejectUnshared, type OptionPolicy } f
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
+import { guardedLogger } from './lib/guarded-logger.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { clientRandom, randomId } from './lib/random.js';
 import { Admission } from './recipes/runtime/admission.js';
@@ -197,7 +198,7 @@ export function readEnvironment({ logger = createWarningLogger() }: AdminOptions
   const settings = environmentSettings(process.env, readPasswordFile);
   checkTypes({ logger });
   const warning = ignoredVariablesWarning(process.env);
-  if (warning !== undefined) logger.warn(warning);
+  if (warning !== undefined) guardedLogger(logger).warn(warning);
   return settings;
 }
 
@@ -255,10 +256,11 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
 
 function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: Promise<unknown>): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth, strictOptions } = options;
-  const { clock = systemClock, logger = createWarningLogger() } = options;
+  const { clock = systemClock, logger: given = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
   checkMs('connectTimeout', connectTimeout);
-  checkTypes({ ...options, logger });
+  checkTypes({ ...options, logger: given });
+  const logger = guardedLogger(given);
   const random = clientRandom(options.random, { below: randomInt });
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
@@ -440,10 +442,10 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     caller: new TracedCaller(caller),
     isExactlyOnce,
     leaseKeeper,
-    onLeaseEvent(event) {
+    onLeaseEvent(event, isUnused) {
       leaseChannel.publish(event);
       const warning = leaseWarning(event);
-      if (warning !== undefined) logger.warn(warning, event);
+      if (warning !== undefined) logger[isUnused ? 'debug' : 'warn'](warning, event);
       if (event.kind === 'leaseAtRisk' || event.kind === 'leaseLost') board.emit(event);
     },
     observe: streams,

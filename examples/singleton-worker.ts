@@ -15,7 +15,7 @@ try {
     async (term) => {
       console.log(`${me} works, term ${term.token}`);
       // In an outage, these calls wait until the term ends.
-      const whileLeading = { signal: term.signal, timeout: Infinity };
+      const whileLeading = { signal: term.lostSignal, timeout: Infinity };
       while (!term.stopSignal.aborted) {
         const done = Number((await client.kv.get('app/done', whileLeading))?.text() ?? 0);
         // If this process was paused and lost the leadership, require() makes the commit fail instead of writing.

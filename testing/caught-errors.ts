@@ -1,6 +1,6 @@
 /** Collects the errors of the application's callbacks that the SDK has caught, and puts the jobs into the timeline. */
 import { messageOf } from '../client/core/quorate-error.js';
-import type { CallbackObserver } from '../client/lib/callback-observer.js';
+import type { CallbackObserver, CallbackRun } from '../client/lib/callback-observer.js';
 import type { CaughtError } from './api.js';
 import { signatureOf } from './application-frame.js';
 import type { InstanceWarnings } from './instance-warnings.js';
@@ -78,15 +78,14 @@ export class CallbackLog {
           if (first?.hasStarted === false && now() < first.atMs) this.firstJobs.delete(owner);
         };
       },
-      run: ({ owner, item }, callback) => {
+      run: async <Result>({ owner, item }: CallbackRun, callback: () => Result): Promise<Awaited<Result>> => {
         const source = `${item} of ${owner}`;
         this.#noteJob(owner, { atMs: now(), hasStarted: true });
         timeline.add(`${label} starts ${source}`, true);
         try {
-          const work = Promise.resolve(callback());
-          const finished = (): unknown => process.isEnded || timeline.add(`${label} finishes ${source}`, true);
-          work.then(finished, (error: unknown) => caught(source, error));
-          return work;
+          const result = await callback();
+          if (!process.isEnded) timeline.add(`${label} finishes ${source}`, true);
+          return result;
         } catch (error) {
           caught(source, error);
           throw error;

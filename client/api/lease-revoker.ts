@@ -27,6 +27,8 @@ export interface EndedLease {
   readonly id: LeaseId;
   /** The end of the longest lock-delay, on the client's clock. */
   readonly revocableAt: number;
+  /** The earliest time at which the lease expires by itself, if that is known. */
+  readonly expiresAt?: number;
   /** The IDs of the acquire requests that need no lock-delay. */
   readonly undelayed: readonly string[];
 }

@@ -25,6 +25,8 @@ export interface LeaseGrantOptions extends CallOptions, DisconnectOptions {
   readonly ttl: number;
   /** @internal */
   readonly [CHOSEN_ID]?: LeaseId | undefined;
+  /** @internal */
+  readonly [IS_UNUSED]?: () => boolean;
 }
 
 /** @deprecated Use `LeaseGrantOptions`. */
@@ -32,6 +34,8 @@ export interface GrantOptions extends LeaseGrantOptions {}
 
 /** @internal Marks the options of a grant whose lease ID the client has chosen. */
 export const CHOSEN_ID = Symbol('chosen lease ID');
+/** @internal Names a function that reports whether the lease holds nothing, so that its loss needs no warning. */
+export const IS_UNUSED = Symbol('is unused');
 
 /** The longest time that `grant` waits for a lease to be bound to its connection. Binding then continues in the background. */
 const BINDING_WAIT_MS_MAX = 1_000;
@@ -46,7 +50,7 @@ export interface LeaseDeps extends OptionPolicy, RevokerDeps {
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   readonly leaseKeeper: Keeper;
-  readonly onLeaseEvent: (event: LeaseEvent) => void;
+  readonly onLeaseEvent: (event: LeaseEvent, isUnused?: boolean) => void;
   readonly state: () => ClientState;
 }
 
@@ -202,7 +206,7 @@ export class Lease implements AsyncDisposable {
     if (this.#end !== undefined) return this.#end;
     const { leaseKeeper, clock } = this.#args.deps;
     // The locks leave the lease when `signal` aborts, so their delays are recorded first.
-    this.#end = { ...this.#locks.toEnded(this.id, clock.now()), cause };
+    this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.remainingMs, cause };
     leaseKeeper.release(this.#kept);
     this.#ended.abort(lost(this));
     return this.#end;
@@ -237,7 +241,7 @@ export class Leases {
   readonly #revoker: LeaseRevoker;
   readonly #keeper: Keeper;
   readonly #deps: LeaseDeps;
-  readonly #onEvent: (event: LeaseEvent) => void;
+  readonly #onEvent: LeaseDeps['onLeaseEvent'];
   readonly #held = new Map<LeaseId, Lease>();
   /** The chosen IDs of the grants in flight. These leases may already have a lock. */
   readonly #requested = new Set<LeaseId>();
@@ -278,20 +282,21 @@ export class Leases {
     // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     const bound = createDeferred<void>();
+    const report = (event: LeaseEvent): void => this.#onEvent(event, options[IS_UNUSED]?.());
     const kept: HeldLease = this.#keeper.keep(granted, {
       onBinding: (isBound) => {
         if (!isBound) warnOnce(this.#deps.logger, UNBOUND_WARNING, UNBOUND_WARNING);
         bound.resolve();
       },
       onDisconnected: () =>
-        this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs: kept.remainingMs, isDisconnected: true }),
+        report({ kind: 'leaseAtRisk', lease: id, remainingMs: kept.remainingMs, isDisconnected: true }),
       onRenewed: (marginMs) => {
         lease.onRenewed();
         this.#onRenewed(kept, marginMs);
       },
-      onRisk: (remainingMs) => this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs }),
+      onRisk: (remainingMs) => report({ kind: 'leaseAtRisk', lease: id, remainingMs }),
       onLost: () => {
-        this.#onEvent({ kind: 'leaseLost', lease: id });
+        report({ kind: 'leaseLost', lease: id });
         const hasLocks = !lease.locks.isEmpty;
         lease.onLost();
         // After an outage, the cluster would keep the lost locks for another TTL.
@@ -354,16 +359,17 @@ export class Leases {
   }
 
   /** @internal Revokes all leases, ignoring failures, and stops the keepalives. Closes the caller after the last request. */
-  async revokeAll(timeoutMs: number, closeCaller: () => Promise<void>): Promise<void> {
+  async revokeAll(timeoutMs: number, closeCaller: () => Promise<void>, isPatient = false): Promise<void> {
     this.#isClosed = true;
     const pending = this.#revoker.close();
     const held = [...this.#held.values()].map((lease) => lease.end('the client was closed'));
     const requested = [...this.#requested].map((id) => ({ id, revocableAt: -Infinity, undelayed: [] }));
-    // During an outage, leases that were already given up or never arrived must not delay `close`.
-    const ended = this.#deps.state() === 'connected' ? [...pending, ...requested, ...held] : held;
+    const { clock } = this.#deps;
+    // During an outage, leases that have expired or never arrived must not delay `close`.
+    const unexpired = pending.filter(({ expiresAt = 0 }) => isPatient && expiresAt > clock.now());
+    const ended = [...(this.#deps.state() === 'connected' ? [...pending, ...requested] : unexpired), ...held];
     const revoking = Promise.allSettled(ended.map((lease) => this.#revoker.revoke(lease, { timeout: timeoutMs })));
     // Below feature level 7, a lease with a lock-delay needs further requests, which a closed caller would reject.
-    const { clock } = this.#deps;
     if (ended.some(({ revocableAt }) => revocableAt > clock.now())) await waitAtMost(clock, timeoutMs, revoking);
     await Promise.all([revoking.then(() => this.#keeper.close()), closeCaller()]);
   }

@@ -3,8 +3,8 @@ import { checkCapacity, WATCHES_MAX } from '../core/capacity.js';
 import type { KeyRange } from '../wire/key-range.js';
 import { Watch, type WatchOptions, type WatchDeps } from './watch.js';
 
-/** Whether a loop of the application reads a watch, or a recipe such as a mirror does. */
-export type WatchReader = 'application' | 'recipe';
+/** A watch serves a `loop` of the application, its `wait` at a latch or barrier, or a `recipe` such as a mirror. */
+export type WatchReader = 'loop' | 'wait' | 'recipe';
 
 type OpenWatchesDeps = Omit<WatchDeps, 'onBegin' | 'onOver'>;
 
@@ -25,6 +25,7 @@ export class OpenWatches {
   create(range: KeyRange, options: WatchOptions, reader: WatchReader): Watch {
     return new Watch(range, options, {
       ...this.#deps,
+      endLoop: reader === 'loop' ? this.#deps.endLoop : undefined,
       onBegin: (watch) => {
         checkCapacity('watches per client', this.size, WATCHES_MAX);
         this.#readers.set(watch, reader);
@@ -39,8 +40,8 @@ export class OpenWatches {
     this.#acceptsNew = false;
   }
 
-  /** Ends the open watches of one kind of reader, or all. */
-  close(only?: WatchReader): void {
-    for (const [watch, reader] of this.#readers) if (only === undefined || reader === only) watch.close();
+  /** Ends the open watches, except those of one kind of reader. */
+  close(except?: WatchReader): void {
+    for (const [watch, reader] of this.#readers) if (reader !== except) watch.interrupt();
   }
 }

@@ -73,6 +73,8 @@ export interface WatchDeps {
   /** Registers the watch with its client. Returns false if the client is closed. */
   readonly onBegin: (watch: Watch) => boolean;
   readonly onOver: (watch: Watch) => void;
+  /** Called before an interrupted loop ends, and may throw instead. `isLeft` reports that its reader has ended it too. */
+  readonly endLoop?: ((isLeft: () => boolean) => Promise<void>) | undefined;
 }
 
 type SnapshotEnd = { readonly revision: Revision; readonly isComplete: boolean };
@@ -83,7 +85,8 @@ let watchCount = 0;
 
 /**
  * An async iterable over the changes to a key or range. It resumes by itself after a connection failure, can be
- * iterated only once, and ends when the loop exits or the client closes.
+ * iterated only once, and ends when the loop exits or the client closes. In a job, feed batch, cron run or `once`, a
+ * closing client makes the loop throw CLOSED, so that the work is not recorded as done.
  *
  * @example
  * ```ts
@@ -102,6 +105,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
   /** The most keys to request per page when listing the watched range. Lowered after each RESPONSE_TOO_LARGE. */
   #largestPage = PAGE_SIZE;
   #isTaken = false;
+  #isLeft = false;
   /** The ID of this watch in traces; 0 until its first trace event. */
   #number = 0;
   #isOpened = false;
@@ -125,6 +129,12 @@ export class Watch implements AsyncIterable<WatchBatch> {
 
   /** Ends the watch from outside its loop. Idempotent. */
   close(): void {
+    this.#isLeft = true;
+    this.interrupt();
+  }
+
+  /** @internal Ends the watch because its client is closing. */
+  interrupt(): void {
     this.#ending.abort();
     this.#source?.end();
     this.#deps.onOver(this);
@@ -137,7 +147,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
       throw invalidArgument('the watch options initial and from cannot be combined');
     }
     const first = parseStartRevision(this.#options.from);
-    if (!this.#deps.onBegin(this)) this.close();
+    if (!this.#deps.onBegin(this)) this.interrupt();
     return closableIterator(this.#batches(first), () => this.close());
   }
 
@@ -145,16 +155,15 @@ export class Watch implements AsyncIterable<WatchBatch> {
     const { signal, initial = false } = this.#options;
     const forget = onAbort(signal, () => this.close());
     try {
-      if (this.#ending.signal.aborted) return;
-      if (initial) yield* this.#snapshotAndEvents();
-      else yield* this.#events(first, false);
+      if (!this.#ending.signal.aborted) yield* initial ? this.#snapshotAndEvents() : this.#events(first, false);
     } catch (error) {
       // Closing the watch aborts a pending read, which is not an error for the consumer.
       if (!this.#ending.signal.aborted) throw error;
     } finally {
       forget();
-      this.close();
+      this.interrupt();
     }
+    if (!this.#isLeft) await this.#deps.endLoop?.(() => this.#isLeft || signal?.aborted === true);
   }
 
   /** Yields a snapshot and then the events after it. Starts over whenever a compaction or a restore leaves a gap. */

@@ -5,6 +5,7 @@
  */
 import { secondsHint } from '../core/durations.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import type { CallOptions } from './call-options.js';
 
 /** For each method that takes a `timeout`: the position of its options among the arguments. */
 type OptionPositions<Api> = { readonly [Name in keyof Api]?: number };
@@ -22,8 +23,9 @@ export function describeTimeouts<Api extends object>(
   for (const [name, position] of Object.entries(methods) as [string, number][]) {
     const method = Reflect.get(prototype, name) as (...args: unknown[]) => Promise<unknown>;
     function described(this: Api, ...args: unknown[]): Promise<unknown> {
-      const { timeout } = (args[position] ?? {}) as { readonly timeout?: number };
+      const { timeout, signal } = (args[position] ?? {}) as CallOptions;
       return method.apply(this, args).catch((error: unknown) => {
+        if (error === signal?.reason) throw error;
         throw describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this));
       });
     }

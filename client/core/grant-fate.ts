@@ -2,7 +2,7 @@
 
 /**
  * - `held`: the client knows of no loss.
- * - `suspect`: the lock may have fenced a transaction, so only the cluster can show that it is held.
+ * - `suspect`: a release or transaction was refused, so the lock is not cached. After `fenced`, its lease proves nothing.
  * - `committing`, `releasing`: a transaction with `releaseOp`, or a release request, has no result yet.
  * - `committingGone`, `releasingGone`: the cluster has also reported the lock as gone. Only the result shows why.
  * - `committingExpired`: the lease has ended, which aborts the signals. The transaction may still have come first.

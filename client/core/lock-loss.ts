@@ -1,6 +1,6 @@
 /** Recognizes the errors that report a lost lock. */
 import type { ErrorCode } from './error-code.js';
-import { isQuorateError, propertyOf } from './quorate-error.js';
+import { isQuorateError, propertyOf, QuorateError } from './quorate-error.js';
 
 const LOSS_CODES: ReadonlySet<ErrorCode> = new Set([
   'GRANT_LOST',
@@ -11,8 +11,8 @@ const LOSS_CODES: ReadonlySet<ErrorCode> = new Set([
 ]);
 /** A global symbol, so that `isLockLost` works across copies of this package. */
 const EVICTED = Symbol.for('@quorate/client/evicted');
-/** Marks the cause of a LEASE_NOT_FOUND whose lease the client had granted for keys with a `ttl`. */
-const KEY_LEASE = Symbol.for('@quorate/client/key-lease');
+/** Marks a cause that shows that its error is no loss. Release 0.5.0 knows the symbol under this name. */
+const NO_LOSS = Symbol.for('@quorate/client/key-lease');
 /** The most causes that are followed, because they can form a cycle. */
 const CAUSES_MAX = 8;
 
@@ -20,7 +20,8 @@ const CAUSES_MAX = 8;
  * Returns whether `error` shows that the caller has lost its lock, leadership or lease, so that another process may be
  * doing its work. That is GRANT_LOST, LEASE_LOST, LEASE_NOT_FOUND, FENCED, TERM_OVERRUN, the AbortError of a stolen lock,
  * and any error with one of those as its `cause`, such as that of a call that `lock.signal` has aborted. Any other
- * AbortError is no loss, and neither is LEASE_NOT_FOUND for the lease that the client grants for a key's `ttl`.
+ * AbortError is no loss, and neither is LEASE_NOT_FOUND for the lease that the client grants for a key's `ttl`, or
+ * the reason with which `signal` stops a term or partition that is still held.
  *
  * @example
  * await client.locks.request('export', runExport).catch((error) => {
@@ -28,16 +29,28 @@ const CAUSES_MAX = 8;
  * });
  */
 export function isLockLost(error: unknown): boolean {
-  for (let depth = 0, next = error; depth <= CAUSES_MAX; depth += 1, next = propertyOf(next, 'cause')) {
-    if (KEY_LEASE in Object(propertyOf(next, 'cause'))) return false;
+  for (const next of withCauses(error)) {
+    if (NO_LOSS in Object(propertyOf(next, 'cause'))) return false;
     if (isQuorateError(next) ? LOSS_CODES.has(next.code) : EVICTED in Object(next)) return true;
   }
   return false;
 }
 
+/** Returns `error`, followed by its chain of causes. */
+export function withCauses(error: unknown, causesMax: number = CAUSES_MAX): readonly unknown[] {
+  const cause = propertyOf(error, 'cause');
+  return cause === undefined || causesMax === 0 ? [error] : [error, ...withCauses(cause, causesMax - 1)];
+}
+
+/** Returns the reason for the `signal` of a term or partition that must end, but is held until its callback returns. */
+export function stillHeld(detail: string): QuorateError {
+  const cause = Object.defineProperty(new QuorateError('CLOSED', { detail, outcome: 'unknown' }), NO_LOSS, {});
+  return new QuorateError('GRANT_LOST', { detail, outcome: 'unknown', cause });
+}
+
 /** Marks an error about the lease of expiring keys. `isLockLost` returns false for the errors that wrap it. */
 export function markAsKeyLease(cause: Error): void {
-  Object.defineProperty(cause, KEY_LEASE, {});
+  Object.defineProperty(cause, NO_LOSS, {});
 }
 
 /** Returns the error that the Web Locks API prescribes for a stolen lock. */

@@ -20,6 +20,9 @@ export interface ErrorFacts {
   readonly cause?: unknown;
 }
 
+/** The most objects in the message for a thrown value. An HTTP response refers to its socket and much more. */
+const OBJECTS_MAX = 32;
+
 /** Marks errors with a global symbol, so that `instanceof` and `isQuorateError` work across copies of this package. */
 const brand = Symbol.for('@quorate/client/QuorateError');
 
@@ -102,14 +105,39 @@ export function unsupportedByEtcd(feature: string): QuorateError {
   return new QuorateError('UNSUPPORTED', { detail: `etcd does not support ${feature}` });
 }
 
-/** Returns the message of any thrown value. That of a plain object is its JSON, if it has any. */
+/** Returns the message of any thrown value. That of a plain object is its JSON, without objects that occur twice. */
 export function messageOf(error: unknown): string {
-  if (error instanceof Error) return error.message;
   try {
-    return Object(error).toString === Object.prototype.toString && error ? JSON.stringify(error) : String(error);
+    if (error instanceof Error) return String(error.message) || innerMessageOf(error);
+    const { toString } = Object(error) as { readonly toString?: unknown };
+    const text = toString === undefined ? '[object Object]' : String(error);
+    return text.includes('[object Object]') && typeof error === 'object' ? lenientJson(error) : text || '""';
   } catch {
-    return Object.prototype.toString.call(error);
+    return `an unreadable ${typeof error}`;
   }
+}
+
+/** Like `messageOf`, with the name of an Error. */
+export function textOf(error: unknown): string {
+  const message = messageOf(error);
+  return error instanceof Error && message !== error.name ? `${error.name}: ${message}` : message;
+}
+
+/** Node.js reports a failed connection to several addresses as an AggregateError without a message. */
+function innerMessageOf(error: Error): string {
+  const inner = error instanceof AggregateError ? (error.errors as unknown[]) : [error.cause ?? []].flat();
+  return inner.map(messageOf).join('; ') || error.name;
+}
+
+function lenientJson(value: unknown): string {
+  const seen = new Set<unknown>();
+  const replace = (_: string, part: unknown): unknown => {
+    if (typeof part !== 'object' || part === null) return typeof part === 'bigint' ? String(part) : part;
+    if (seen.has(part) || seen.size >= OBJECTS_MAX) return undefined;
+    seen.add(part);
+    return part;
+  };
+  return String(JSON.stringify(value, replace));
 }
 
 /** Returns a property of any thrown value, such as a driver's error `code`. Undefined if the value has none. */

@@ -309,7 +309,7 @@ export class SessionCaller implements Caller {
     else this.#ledger.resume(welcome);
     this.#pending.requestBytesMax = welcome.requestBytesMax;
     this.#isSending = false;
-    this.#options.logger.debug('connected', { member, sessionId: welcome.sessionId });
+    this.#options.logger.debug('connected', { member, sessionId: String(welcome.sessionId) });
     this.#options.onEvent({ kind: 'connected', member });
     this.#detected?.resolve('session');
     this.#keepalive.keepSession(welcome.sessionTtlMs);

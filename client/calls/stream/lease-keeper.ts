@@ -21,6 +21,9 @@ const CHECK_INTERVAL_MS = 1_000;
 const CHECKS_PER_TTL = 10;
 /** A check that follows the previous one after more than this share of a lease's TTL shows a stall. */
 const STALL_SHARE = 1 / 8;
+/** With fewer slices left, only a renewal on the session that starts now can save a lease. */
+const SESSION_SLICES = 3;
+const RESPONDING_STATES: ReadonlySet<string> = new Set(['serving', 'congested', 'overdue']);
 /** The delay before a renewal that `mayRenew` postponed is tried again. */
 const RETRY_MS = 50;
 /** Shortens the backoff between two members while a grace period runs. */
@@ -202,16 +205,24 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     let intervalMs = CHECK_INTERVAL_MS;
     for (const lease of this.leases) {
       intervalMs = Math.min(intervalMs, checkIntervalOf(lease));
-      const isStalled = isStall(this.#gapMs, lease);
-      // The session is the second choice for `releaseOnDisconnect`, because its renewal suspends the binding.
-      const prefersStream = lease.binding !== undefined && !lease.isRenewing;
-      if (lease.state === 'atRisk' || (isStalled && prefersStream)) this.verify(lease);
-      else if (isStalled || (lease.isRenewing && isOpening && lease.binding === undefined)) this.#renewOnSession(lease);
+      const isBound = lease.binding !== undefined;
+      if (lease.state === 'atRisk') this.verify(lease);
+      else if (isStall(this.#gapMs, lease)) this.#renewAfterStall(lease);
+      else if (lease.isRenewing && isOpening && !isBound) this.#renewOnSession(lease);
     }
     if (![...this.#bound].some(({ binding }) => binding?.allowsPair)) this.#streams.setSpare(false);
     this.#refreshToken();
     if (this.#leases.size === 0) this.#becomeIdle();
     else this.#scheduleCheck(intervalMs);
+  }
+
+  /** The session is the last choice for `releaseOnDisconnect`, because its renewal suspends the binding. */
+  #renewAfterStall(lease: KeptLease): void {
+    if (lease.binding === undefined) return void this.#renewOnSession(lease);
+    const isOpen = this.#streams.current.some(({ link }) => RESPONDING_STATES.has(link.state));
+    // A stream sends one message per slice, so it can renew only one lease after each.
+    if (!lease.isRenewing || (isOpen && this.#bound.size === 1)) this.#renew(lease);
+    else if (!isOpen || lease.remainingMs < SESSION_SLICES * this.#gapMs) this.#renewOnSession(lease);
   }
 
   #renewOnSession(lease: KeptLease): boolean {

@@ -236,7 +236,8 @@ export class ClusterCron implements AsyncDisposable {
           this.#runs.delete(run);
         });
       this.#runs.add(run);
-      void this.#deps.tasks.track({ isCurrent: () => this.#isInsideJob() }, run);
+      const external = { library: 'node-cron', isCurrent: () => this.#isInsideJob() };
+      void this.#deps.tasks.track({ external, isRecorded: true }, run);
     });
   }
 }

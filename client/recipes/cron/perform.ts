@@ -2,7 +2,7 @@
 import { createDeferred } from '#common/deferred.js';
 import { slotText } from '#common/recipes/schedule-keys.js';
 import { canceled } from '../../calls/waiting.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { isQuorateError, QuorateError, textOf } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease, underSharedLease } from '../runtime/under-lease.js';
@@ -164,7 +164,7 @@ function warn({ deps, name }: RunArgs, { slot }: Attempt, what: string, error: u
 }
 
 function firstLine(error: unknown): string {
-  const [line = ''] = String(error).split('\n', 1);
+  const [line = ''] = textOf(error).split('\n', 1);
   return line.slice(0, ERROR_LENGTH_MAX);
 }
 

@@ -272,7 +272,7 @@ export class Schedule implements AsyncDisposable {
         else if (!signal.aborted) this.#warn('could not run', error);
       };
       const run = deps.tasks
-        .run({ parent: this.#task }, () =>
+        .run({ parent: this.#task, isRecorded: true }, () =>
           perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided }),
         )
         .catch(onFailed)

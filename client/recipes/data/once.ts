@@ -110,7 +110,7 @@ export async function runOnce<Result>(
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),
     };
-    const call = { keys: mutex.keys, body, options: acquiring };
+    const call = { keys: mutex.keys, body, options: acquiring, isRecorded: true };
     if (stored === undefined) await runUnder(deps, call, (own) => mutex.acquire(own));
   } catch (error) {
     leave?.();

@@ -330,7 +330,7 @@ class FeedConsumer {
   /** Calls the function or the sink. Its errors end `consume`, except for those that restart the consumer. */
   async #call<Result>(call: () => Promise<Result>): Promise<Result> {
     try {
-      return await this.#worker.call(call);
+      return await this.#worker.call(call, { isRecorded: true });
     } catch (error) {
       // An error after the loss of the lock was most likely caused by that loss.
       if (this.#grant.state === 'lost')

@@ -29,6 +29,7 @@ import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
+import type { EndLoop } from '../runtime/closing.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { ATTEMPT_MS, withRetries } from '../runtime/retry.js';
@@ -44,6 +45,7 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
   readonly observers: { count: number };
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
+  readonly endLoop?: EndLoop;
   /** The client's name, or its host name and process ID. */
   readonly instance: string;
 }

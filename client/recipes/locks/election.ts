@@ -5,6 +5,7 @@ import type { ObserveStream } from '../../calls/stream/observe-stream.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { stillHeld } from '../../core/lock-loss.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
@@ -64,6 +65,10 @@ export class Term {
   get signal(): AbortSignal {
     return this.#ending.signal;
   }
+  /** Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. */
+  get lostSignal(): AbortSignal {
+    return this.#grant.signal;
+  }
   /**
    * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
    * `lead` aborts. In that case the term lasts until the callback has returned, unless `forceResign` is set.
@@ -119,7 +124,7 @@ export class Term {
   /** @internal Aborts `signal` because the client is closing. */
   stop(): void {
     this.#isStopped = true;
-    this.#ending.abort(new QuorateError('GRANT_LOST', { detail: 'the client is closing', outcome: 'unknown' }));
+    this.#ending.abort(stillHeld('the client is closing'));
   }
   /** @internal */
   get isStopped(): boolean {
@@ -229,12 +234,14 @@ export class Election {
       signal,
       stopTimeout: forceResign ? stopTimeout : Infinity,
     });
-    const work = (async () => body(term))();
-    work.then(cleanUp, (error: unknown) => {
-      cleanUp();
-      if (grant.signal.aborted || term.isStopped)
-        reportLateError(this.#deps.logger, `an ended term of ${grant.label}`, error);
-    });
+    // `close` can find the callback that awaits it only while each of these promises has one handler.
+    const work = (async () => body(term))()
+      .finally(cleanUp)
+      .catch((error: unknown) => {
+        if (grant.signal.aborted || term.isStopped)
+          reportLateError(this.#deps.logger, `an ended term of ${grant.label}`, error);
+        throw error;
+      });
     try {
       const result = await this.#settled(work, grant, options);
       const loss = await grant.leave(this.#deps.timeoutMs);
@@ -303,11 +310,18 @@ export class Election {
       forget();
       closeStream();
     };
-    return closableIterator(observations(stream, end), end);
+    return closableIterator(
+      observations(stream, end, async () => this.#deps.endLoop?.(() => !isOpen)),
+      end,
+    );
   }
 }
 
-async function* observations(stream: ObserveStream, end: () => void): AsyncGenerator<Observation, void, undefined> {
+async function* observations(
+  stream: ObserveStream,
+  end: () => void,
+  onClosed: () => Promise<void>,
+): AsyncGenerator<Observation, void, undefined> {
   let previous: string | undefined;
   try {
     for (let observed = await stream.next(); observed !== undefined; observed = await stream.next()) {
@@ -317,6 +331,7 @@ async function* observations(stream: ObserveStream, end: () => void): AsyncGener
       previous = text;
       yield holder === undefined ? null : { leader: toLeader(holder), term: holder.token };
     }
+    await onClosed();
   } finally {
     end();
   }

@@ -92,6 +92,7 @@ export class Grant implements AsyncDisposable {
   #onLoss: (() => void) | undefined;
   /** Returns whether the lease proves that the lock was held when its release or transaction began. */
   #isProved: (() => boolean) | undefined;
+  #wasFenced = false;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
@@ -107,7 +108,7 @@ export class Grant implements AsyncDisposable {
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     if (args.startsLater !== true) this.start();
     this.#forgetLease = onAbort(this.#lease.signal, () => {
-      const isOutlasted = this.#fate.startsWith('releasing') && this.#isProved?.() === true;
+      const isOutlasted = this.#fate.startsWith('releasing') && this.#withoutResponse === 'provedByLease';
       this.#on(isOutlasted ? 'provedByLease' : 'leaseEnded', this.#leaseLoss);
     });
   }
@@ -277,6 +278,7 @@ export class Grant implements AsyncDisposable {
   onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {
     // The holder's own release also fences its transactions.
     if (!this.#isHeld) return;
+    this.#wasFenced = true;
     const isOnlyGuard = guards?.every((guard) => 'name' in guard && guard.token === this.token) === true;
     // Another client may be connected to a cluster that never had this lock.
     this.#on(isOnlyGuard && sender === this.#args.deps.caller ? 'gone' : 'fenced');
@@ -375,7 +377,7 @@ export class Grant implements AsyncDisposable {
   }
 
   get #withoutResponse(): FateEvent {
-    return this.#isProved?.() === true ? 'provedByLease' : 'unanswered';
+    return !this.#wasFenced && this.#isProved?.() === true ? 'provedByLease' : 'unanswered';
   }
 
   get #lease(): Lease {

@@ -34,7 +34,7 @@ export type TryRunResult<Result> =
 export type RunDeps = Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger'>;
 
 /** One call of `run` or `tryRun`. */
-interface RunCall<Result> {
+interface RunCall<Result> extends Pick<Task, 'isRecorded'> {
   /** Identify the locks that `enclosingGrants` finds while `body` runs. */
   readonly keys: readonly string[];
   readonly body: LockCallback<Result>;
@@ -58,6 +58,7 @@ class LockTask implements Task {
     readonly grant: Grant,
     readonly keys: readonly string[],
     readonly clock: Clock,
+    readonly isRecorded: boolean | undefined,
   ) {}
 
   stop(reason: unknown): void {
@@ -139,7 +140,7 @@ function toAcquireOptions({ logger }: RunDeps, { body, options }: RunCall<unknow
 /** The task includes the release, so that `client.close` does not end the lease before the cluster has confirmed it. */
 function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant): Promise<Result> {
   const { tasks, clock, timeoutMs } = deps;
-  const task = new LockTask(grant, call.keys, clock);
+  const task = new LockTask(grant, call.keys, clock, call.isRecorded);
   const forgetStop = enforceStopTimeout(clock, grant, call.options);
   const { abandon, options } = call;
   const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, tasks, task });

@@ -61,7 +61,8 @@ export function reportOverrun(
   };
   grant.whenLost(() => {
     // After its own transaction has failed, the callback may continue without the lock.
-    const hasLimit = grant.state === 'lost' && ms < Infinity;
+    // So may a callback that has awaited `close`, which is no longer a running task.
+    const hasLimit = grant.state === 'lost' && ms < Infinity && call?.tasks.has(call.task) !== false;
     if (hasLimit) timer = clock.setTimer(overrun, ms, { unref: true });
     // The Web Locks API rejects at once, because a lock is usually stolen from a callback that hangs. After `close`, the
     // process may exit before the timer fires.

@@ -1,4 +1,5 @@
 import type { Lease } from '../../api/lease.js';
+import { stillHeld } from '../../core/lock-loss.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { lost } from '../runtime/worker.js';
@@ -55,6 +56,12 @@ export class Assignment {
   /** @internal Aborts `stopSignal`. */
   requestStop(reason: unknown): void {
     this.#stopping.abort(() => reason);
+  }
+
+  /** @internal Like `stop`, with a reason for which `isLockLost` is false. */
+  windDown(reason: string): void {
+    this.#ending.abort(() => stillHeld(reason));
+    this.stop(reason);
   }
 
   /** @internal Aborts both signals. The assignment stays held until `end`. */

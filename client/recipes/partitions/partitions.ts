@@ -155,7 +155,7 @@ class PartitionWorker {
     await worker.spawn(worker.repeat(copy.changes, () => (copy.isCurrent ? this.#step(copy) : undefined)));
     // The revocation of the lease releases all partitions at once.
     const owned = [...this.#owned.values()];
-    for (const { partition } of owned) partition.stop('the worker is stopping');
+    for (const { partition } of owned) partition.windDown('the worker is stopping');
     await waitForAll(
       worker,
       stopTimeout,
@@ -260,11 +260,13 @@ class PartitionWorker {
       owner: `the partitions ${JSON.stringify(this.#settings.name)}`,
       item: `partition ${index}`,
     });
-    const stop = (): void => partition.stop('the worker is stopping');
+    const stop = (): void => partition.windDown('the worker is stopping');
     for (let failures = 1; !signal.aborted && !this.#worker.signal.aborted; failures += 1) {
       try {
         partition.assertHeld();
-        return void (await this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), stop));
+        return void (await this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), {
+          stop,
+        }));
       } catch (error) {
         if (signal.aborted) logLateError(logger, `the ended partition ${index} of ${describe().owner}`, error);
         else this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`, error);
@@ -275,7 +277,7 @@ class PartitionWorker {
 
   async #handOver({ partition, running }: Owned): Promise<void> {
     const { deps, signal } = this.#worker;
-    partition.stop('the partition is moving to another worker');
+    partition.windDown('the partition is moving to another worker');
     await waitAtMost(deps.clock, this.#settings.stopTimeout, running, signal);
     // A stopping worker waits for all its functions itself.
     if (!signal.aborted) partition.end('the partition was handed over');

@@ -5,9 +5,11 @@ import type { Op } from '../../api/txn.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
 import { type CallbackRun, reportCaught, runObserved } from '../../lib/callback-observer.js';
 import type { Timer } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from '../partitions/assignment.js';
 import { logLateError } from '../runtime/late-errors.js';
+import { enclosingTasks } from '../runtime/running-tasks.js';
 import { isAbortError } from '../runtime/stopping.js';
 import { ALARM_PAUSE_MS, type Worker } from '../runtime/worker.js';
 import { deferralMs, findCandidates, transfer } from './queue-routing.js';
@@ -131,15 +133,23 @@ export class Attempt<Value> {
       owner: `the queue ${JSON.stringify(store.name)}`,
       item: `the job ${JSON.stringify(id)}`,
     });
+    // A job that stops its own consumer and then fails must use an attempt, or it would stop every later consumer.
+    const task = enclosingTasks().at(-1);
+    let isStopped = false;
+    const forget = onAbort(worker.stopSignal, () => (isStopped = enclosingTasks().every((one) => one !== task)));
     try {
       await this.#supervise(() => runObserved(worker.deps.logger, describe, () => settings.run(given)));
     } catch (error) {
       if (this.#ack !== 'applied') {
         // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
-        const isStopped = isAbortError(error, worker.signal) || isAbortError(error, worker.deps.tasks.stopSignal);
-        return isStopped ? this.handBack() : this.#fail(error, lacksSpace(error) ? 'noSpace' : 'error');
+        isStopped ||= isAbortError(error, worker.signal) || isAbortError(error, worker.deps.tasks.stopSignal);
+        if (!isStopped) return this.#fail(error, lacksSpace(error) ? 'noSpace' : 'error');
+        logLateError(worker.deps.logger, `the stopped job ${JSON.stringify(id)}`, error);
+        return this.handBack();
       }
       this.#warn(`failed after its acknowledgement: ${messageOf(error)}`, error);
+    } finally {
+      forget();
     }
     if (this.#ack === 'applied') assignment.end('the job is acknowledged');
     else await this.#end(this.#endOp(true));

@@ -162,10 +162,10 @@ export class QueueConsumer<Value> {
     const slot = slotOf(key);
     const attempt = this.#begin(arrival);
     // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
-    const running = worker.call(
-      () => attempt.run(),
-      (reason) => attempt.assignment.requestStop(reason),
-    );
+    const running = worker.call(() => attempt.run(), {
+      isRecorded: true,
+      stop: (reason) => attempt.assignment.requestStop(reason),
+    });
     const ended = worker.spawn(running).then(() => {
       this.#running.delete(slot);
       this.#deferralsInARow = attempt.isDeferred ? this.#deferralsInARow + 1 : 0;

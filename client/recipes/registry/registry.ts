@@ -115,16 +115,14 @@ export class Registry {
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<InstanceList> {
     checkOptions(this.#deps, 'registry.watch', options, { signal: true }, rejectAll);
     const ending = new AbortController();
-    return closableIterator(this.#lists(ending, options.signal), () => ending.abort());
+    return closableIterator(this.#lists([ending.signal, options.signal]), () => ending.abort());
   }
 
-  async *#lists(
-    ending: AbortController,
-    given: AbortSignal | undefined,
-  ): AsyncGenerator<InstanceList, void, undefined> {
+  async *#lists(own: readonly (AbortSignal | undefined)[]): AsyncGenerator<InstanceList, void, undefined> {
+    const ending = new AbortController();
     const { signal } = ending;
     const changes = new ChangeSignal(this.#deps.clock);
-    const forgets = [onAbort(given, () => ending.abort())];
+    const forgets = own.map((one) => onAbort(one, () => ending.abort()));
     // Like a watch, the loop ends when the client starts closing, unless it was started after that.
     const { stopSignal } = this.#deps.tasks;
     if (!stopSignal.aborted) forgets.push(onAbort(stopSignal, () => ending.abort()));
@@ -147,6 +145,7 @@ export class Registry {
     } finally {
       for (const forget of forgets) forget();
     }
+    await this.#deps.endLoop(() => own.some((one) => one?.aborted));
   }
 
   /** After a permanent error, such as PERMISSION_DENIED, the next call tries again. */

@@ -1,5 +1,5 @@
 /** Reports the error of a callback whose lock, term, job or partition has ended, so that no caller receives the error. */
-import { isLockLost } from '../../core/lock-loss.js';
+import { isLockLost, withCauses } from '../../core/lock-loss.js';
 import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.js';
 import { reportCaught } from '../../lib/callback-observer.js';
 import type { Logger } from '../../lib/logger.js';
@@ -7,7 +7,7 @@ import type { Logger } from '../../lib/logger.js';
 /** A lost lock, a closed client and an aborted signal are the usual ways to stop, and get the level `debug`. */
 export function logLateError(logger: Logger, source: string, error: unknown): void {
   const isAborted = isQuorateError(error, 'CANCELED') || propertyOf(error, 'name') === 'AbortError';
-  const isStop = isAborted || isLockLost(error) || isQuorateError(error, 'CLOSED');
+  const isStop = isAborted || isLockLost(error) || withCauses(error).some((one) => isQuorateError(one, 'CLOSED'));
   logger[isStop ? 'debug' : 'warn'](`${source} failed: ${messageOf(error)}`, error);
 }
 

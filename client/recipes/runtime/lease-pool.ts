@@ -3,7 +3,7 @@
  * locks with the same TTL and grace period share one lease. An unused lease is revoked after a while, and a lost
  * lease at once. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
  */
-import { CHOSEN_ID, type Lease, type Leases } from '../../api/lease.js';
+import { CHOSEN_ID, IS_UNUSED, type Lease, type Leases } from '../../api/lease.js';
 import { withTimeout } from '../../calls/waiting.js';
 import type { LeaseId } from '../../core/ids.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
@@ -154,7 +154,7 @@ export class LeasePool {
       }
       const chosen = isAgain ? undefined : pendingId;
       isAgain = true;
-      return this.#grant(ttl, grace, chosen);
+      return this.#grant(ttl, grace, chosen, () => shared.users === 0);
     });
     const shared: Shared = {
       key,
@@ -188,11 +188,17 @@ export class LeasePool {
   }
 
   /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
-  async #grant(ttl: number, grace: number | undefined, id: LeaseId | undefined): Promise<Lease> {
+  async #grant(
+    ttl: number,
+    grace: number | undefined,
+    id: LeaseId | undefined,
+    isUnused: () => boolean,
+  ): Promise<Lease> {
     try {
       return await this.#leases.grant({
         ttl,
         [CHOSEN_ID]: id,
+        [IS_UNUSED]: isUnused,
         timeout: Math.min(this.#grantMs, ttl),
         ...(grace !== undefined && { releaseOnDisconnect: { grace } }),
       });

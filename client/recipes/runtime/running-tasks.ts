@@ -3,6 +3,7 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
+import { awaitingFrames } from '../../lib/async-stack.js';
 import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { stopReason } from './stopping.js';
@@ -13,9 +14,24 @@ export interface Task {
   stop?(reason: QuorateError): void;
   /** The worker or schedule that started this callback. When it ends, the callback is no longer waited for. */
   readonly parent?: Task;
-  /** Returns whether the current code runs inside the task. Needed only for callbacks that another library calls. */
-  isCurrent?(): boolean;
+  /** Whether a normal return records the work as done, as for a job. */
+  readonly isRecorded?: boolean | undefined;
+  /** Keeps the client open until the task has ended even if the task awaits `close`, so that it can store its result. */
+  readonly keepsClientOpen?: boolean;
+  /** Set for a callback that another library calls: its package name, and whether the current code runs inside it. */
+  readonly external?: { readonly library: string; isCurrent(): boolean };
 }
+
+/** Each running callback has one frame of this name in an async stack trace. Minifiers keep property names. */
+const frames = {
+  async quorateCallback<Result>(work: Promise<Result>, onEnd: () => void): Promise<Result> {
+    try {
+      return await work;
+    } finally {
+      onEnd();
+    }
+  },
+};
 
 const context = new CallContext<Task>();
 
@@ -28,7 +44,7 @@ export class RunningTasks {
   readonly #running = new Set<Task>();
   /** The tasks that have called `close`. They must not wait for each other. */
   readonly #closers = new Set<Task>();
-  /** The running tasks that have `isCurrent`. */
+  /** The running tasks that have `external`. */
   readonly #external = new Set<Task>();
   readonly #stopping = new AbortController();
   readonly #linked = new WeakMap<AbortSignal, AbortSignal>();
@@ -104,7 +120,7 @@ export class RunningTasks {
     finish = (work: Promise<Result>): Promise<Result> => work,
   ): Promise<Result> {
     this.#add(task);
-    return finish(context.run(task, callback)).finally(() => this.remove(task));
+    return frames.quorateCallback(finish(context.run(task, callback)), () => this.remove(task));
   }
 
   /** Tracks a worker or schedule until `work` settles. */
@@ -115,11 +131,27 @@ export class RunningTasks {
     });
   }
 
-  /** Returns the tasks that cannot end before the current code does. */
+  has(task: Task): boolean {
+    return this.#running.has(task);
+  }
+
+  /** Returns the tasks of all clients in whose async context the current code runs. */
+  enclosing(): readonly Task[] {
+    return withParents([...enclosingTasks(), ...[...this.#external].filter(({ external }) => external?.isCurrent())]);
+  }
+
+  /** Returns those of `enclosing` that this client waits for. */
   callers(): readonly Task[] {
-    const enclosing = enclosingTasks().flatMap((task) => (task.parent === undefined ? task : [task, task.parent]));
-    const external = [...this.#external].filter((task) => task.isCurrent?.() === true);
-    return [...enclosing.filter((task) => this.#running.has(task)), ...external];
+    return this.enclosing().filter((task) => this.has(task));
+  }
+
+  /** Returns those of `enclosing` that are known to await the current function. Call it after an `await`. */
+  awaiting(): readonly Task[] {
+    const lines = awaitingFrames();
+    const count = (name: string): number => lines.filter((line) => line.includes(name)).length;
+    const innermost = enclosingTasks().toReversed().slice(0, count(frames.quorateCallback.name));
+    const external = this.enclosing().filter((task) => task.external !== undefined && count(task.external.library) > 0);
+    return withParents([...innermost, ...external]);
   }
 
   /** Stops all current and future tasks, and resolves when all have ended. */
@@ -155,7 +187,7 @@ export class RunningTasks {
 
   #add(task: Task): void {
     this.#running.add(task);
-    if (task.isCurrent !== undefined) this.#external.add(task);
+    if (task.external !== undefined) this.#external.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
   }
 
@@ -163,6 +195,10 @@ export class RunningTasks {
     this.#changed?.resolve();
     this.#changed = undefined;
   }
+}
+
+function withParents(tasks: readonly Task[]): readonly Task[] {
+  return tasks.flatMap((task) => (task.parent === undefined ? task : [task, task.parent]));
 }
 
 function refusal(): QuorateError {

@@ -11,6 +11,7 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { Admission } from './admission.js';
+import type { EndLoop } from './closing.js';
 import { RangeMirror, type RecipeDeps } from './range-mirror.js';
 import { isTransient, withRetries } from './retry.js';
 import { withUnknownOutcome } from './outcome.js';
@@ -27,6 +28,7 @@ export interface WorkDeps extends RecipeDeps {
   readonly requests: { readonly namespace: Namespace };
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
+  readonly endLoop: EndLoop;
   /** Names this process to operators. */
   readonly instance: string;
 }
@@ -100,10 +102,10 @@ export class Worker {
     return this.#task.stopSignal;
   }
 
-  /** Calls a callback of the application. `client.close` calls `stop` at once, before the worker reacts. */
-  call<Result>(callback: () => Promise<Result> | Result, stop?: (reason: unknown) => void): Promise<Result> {
+  /** Calls a callback of the application. `client.close` calls `task.stop` at once, before the worker reacts. */
+  call<Result>(callback: () => Promise<Result> | Result, task: Task): Promise<Result> {
     this.#task.hasStartedCallback = true;
-    return this.deps.tasks.run({ parent: this.#task, stop: (reason) => stop?.(reason) }, callback);
+    return this.deps.tasks.run({ ...task, parent: this.#task, keepsClientOpen: true }, callback);
   }
 
   end(reason: unknown): void {

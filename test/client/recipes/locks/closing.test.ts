@@ -37,20 +37,20 @@ it.each(Object.entries(holds))('client.close waits up to its timeout for a callb
   expect(Math.round((cluster.now - beganAt) / 500)).toBe(2);
 });
 
-it.each(Object.entries(holds))('client.close inside a callback of %s resolves, and keeps the lock', async (_, hold) => {
+it.each(Object.entries(holds))('client.close drains a callback of %s that does not await it', async (_, hold) => {
   const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
   const note = (text: string) => async (): Promise<void> =>
     void seen.push(`${Math.floor(cluster.now / 1_000)} ${text}`);
   const holding = hold(client, 'm', async () => {
     await sleep(100);
-    await client.close().then(note('closed'));
+    void client.close();
     await sleep(3_000).then(note('finished'));
   });
   holding.catch(() => undefined);
   await cluster.advance(50);
   await cluster.advanceUntil(hold(other, 'm', note('next')));
-  expect(seen).toEqual(['0 closed', '3 finished', '3 next']);
+  expect(seen).toEqual(['3 finished', '3 next']);
 });
 
 it('a leader that is stopped by its signal in an outage, and then closes its client, needs less than 9 s', async () => {

@@ -42,3 +42,21 @@ describe('a new process that works in synchronous slices', () => {
     expect(locks.filter(({ state }) => state === 'lost')).toEqual([]);
   });
 });
+
+it.each([3, 4, 5, 6])(
+  'a holder that is killed after %i slices of 1.5 s still has releaseOnDisconnect',
+  async (count) => {
+    const cluster = await startCluster();
+    const [worker, standby] = [await cluster.connect('worker'), await cluster.connect('standby')];
+    const lock = await cluster.advanceUntil(worker.mutex('m').acquire({ releaseOnDisconnect: true }));
+    for (let slice = 0; slice < count; slice += 1) {
+      cluster.resume('worker');
+      await advanceExactly(cluster, 0.01);
+      cluster.pause('worker');
+      await advanceExactly(cluster, 1_500);
+    }
+    expect(lock.state).toBe('held');
+    cluster.kill('worker');
+    await cluster.advanceUntil(standby.mutex('m').acquire(), { timeLimit: 1_500 });
+  },
+);

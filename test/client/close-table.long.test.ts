@@ -1,0 +1,51 @@
+/** Every kind of callback, by every place that calls `client.close`, with and without `process.exit`, in real processes. */
+import { execFile } from 'node:child_process';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { useMembers } from '../harness/etcd.js';
+import { numberSchema } from './recipes/contract/row.js';
+import { writeExample } from './run-examples.js';
+
+const WORKERS = ['job', 'batch', 'partition'];
+const KINDS = ['request', 'semaphore', 'lead', 'nested', 'once', 'cron', 'node-cron', ...WORKERS];
+const PLACES = ['an outer handler', 'an inner handler', 'an unawaited call', 'the callback'];
+const ROWS = KINDS.flatMap((kind) => PLACES.flatMap((place) => ['exit', 'no exit'].map((end) => [kind, place, end])));
+
+describe('client.close in a real process', () => {
+  const cluster = useMembers('quorate', 1);
+  let service = '';
+  beforeAll(async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'quorate-close-'));
+    const code = (await readFile(new URL('close-table.service.ts', import.meta.url), 'utf8'))
+      .replace('../../client/index.js', 'quorate')
+      .replace('../../client/cron-index.js', 'quorate/cron');
+    service = join(folder, await writeExample(folder, { name: 'service', code, needsGrants: true }, ''));
+    return () => rm(folder, { recursive: true, force: true });
+  });
+
+  it.each(ROWS)('%s, closed by %s, with %s', async (kind, place, ending) => {
+    const [endpoint = '', namespace] = [cluster().endpoints[0], `${kind} ${place} ${ending}/`];
+    const args = [service, endpoint, namespace, kind, place, ending];
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { timeout: 50_000, killSignal: 9 });
+    const isAwaited = place === 'the callback';
+    const isCutOff = isAwaited && ending === 'exit';
+    // A worker's callback may still return, and the client must then record its result.
+    const staysOpen = isAwaited && WORKERS.includes(kind);
+    const closed = `closed with ${staysOpen ? 'leases' : 'no lease'}\n`;
+    expect(stdout).toBe(isAwaited ? closed + (isCutOff ? '' : 'returned\n') : `returned\n${closed}`);
+    if (!isAwaited || isCutOff) expect(stderr).not.toContain('rejected with GRANT_LOST');
+
+    await using client = await connect(endpoint, { namespace });
+    expect(await client.kv.get('pending')).not.toBeNull();
+    expect((await client.kv.get('presence')) !== null).toBe(staysOpen && isCutOff);
+    expect(await client.locks.query()).toMatchObject({ held: [] });
+    await client.election('x').lead(() => undefined, { timeout: 10_000 });
+    expect(await client.once('x', () => 'again')).toBe(kind === 'once' && !isAwaited ? undefined : 'again');
+    const { ready, active, dead } = await client.queue('x', { value: numberSchema }).stats();
+    expect([ready + active, dead]).toEqual([kind === 'job' && isCutOff ? 1 : 0, 0]);
+  });
+});

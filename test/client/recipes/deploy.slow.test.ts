@@ -1,0 +1,167 @@
+/** The effects of `client.close` on running work. `close-table.long.test.ts` has the cases with real processes. */
+import { describe, expect, it } from 'vitest';
+import { type Client, isLockLost, put, type QuorateError } from '../../../client/index.js';
+import { aborted, startWithClients } from '../fixture.js';
+import { dataRows } from './contract/data-rows.js';
+import { lockRows } from './contract/lock-rows.js';
+import { noop, numberSchema, type Owner } from './contract/row.js';
+import { workerRows } from './contract/worker-rows.js';
+
+const ROWS = { ...lockRows, ...workerRows, ...dataRows };
+const LOOPS: Record<string, (client: Client, options: { signal?: AbortSignal }) => AsyncIterable<unknown>> = {
+  watch: (client, options) => client.watch('k', options),
+  keyspace: (client, options) => client.keyspace('k/', { value: numberSchema }).watch(options),
+  counter: (client, options) => client.counter('k').watch(options),
+  registry: (client, options) => client.registry('k').watch(options),
+  observe: (client, options) => client.election('k').observe(options),
+};
+
+describe.each(Object.entries(LOOPS))('a loop over %s that client.close interrupts', (name, open) => {
+  type Use = (loop: (options?: { signal: AbortSignal }) => Promise<void>, owner: Owner) => Promise<void>;
+  async function endIn(recipe: keyof typeof ROWS, use: Use = (loop) => loop()): Promise<string> {
+    const { cluster, client } = await startWithClients();
+    let end = 'still running';
+    const loop = async (options = {}): Promise<void> => {
+      try {
+        for await (const _ of open(client, options));
+        end = 'ended';
+      } catch (error) {
+        end = (error as QuorateError).code;
+      }
+    };
+    ROWS[recipe].run?.(client, (owner) => use(loop, owner), {}).catch(noop);
+    await cluster.advance(2_000);
+    void client.close();
+    await cluster.advance(name === 'observe' ? 6_000 : 500);
+    return end;
+  }
+
+  it.each(['queue', 'feed', 'cron', 'once'] as const)('throws in the callback of %s', async (recipe) => {
+    expect(await endIn(recipe)).toBe('CLOSED');
+  });
+
+  it.each(['mutex', 'election', 'partitions'] as const)('ends in the callback of %s', async (recipe) => {
+    expect(await endIn(recipe)).toBe('ended');
+  });
+
+  it('ends in a job that has passed its stopSignal, or does not await the loop', async () => {
+    expect(await endIn('queue', (loop, { stopSignal }) => loop({ signal: stopSignal }))).toBe('ended');
+    expect(await endIn('queue', (loop, { stopSignal }) => (void loop(), aborted(stopSignal)))).toBe('ended');
+  });
+});
+
+describe('a callback that awaits client.close', () => {
+  const FORMS: Record<string, (client: Client, sleep: (ms: number) => Promise<void>) => Promise<unknown>> = {
+    'as its result': (client) => client.close(),
+    'through then and finally': (client) => client.close().then(noop).finally(noop),
+    'in Promise.all': (client, sleep) => Promise.all([client.close(), sleep(1)]),
+    'in Promise.allSettled': (client, sleep) => Promise.allSettled([client.close(), sleep(1)]),
+    'in Promise.race': (client, sleep) => Promise.race([client.close(), sleep(4_000)]),
+    'in another lock': (client) => client.locks.request('inner', () => client.close()),
+    async later(client, sleep) {
+      const closing = client.close();
+      await sleep(100);
+      await closing;
+    },
+  };
+
+  it.each(Object.entries(FORMS))('%s is not waited for', async (_, close) => {
+    const { cluster, client, sleep } = await startWithClients();
+    const running = client.mutex('m').run(() => close(client, sleep));
+    await expect(cluster.advanceUntil(running, { timeLimit: 500 })).rejects.toMatchObject({ code: 'GRANT_LOST' });
+  });
+
+  it('does not take the lock from a callback that has only started it', async () => {
+    const { cluster, client, sleep } = await startWithClients();
+    const outer = client.mutex('outer').run(async (lock) => {
+      client.locks.request('inner', () => client.close()).catch(noop);
+      await sleep(1_000);
+      return lock.state;
+    });
+    expect(await cluster.advanceUntil(outer)).toBe('held');
+  });
+});
+
+describe('a job on its last attempt that fails with its own error', () => {
+  it.each([
+    ['close', 'a deploy', { ready: 1, dead: 0 }],
+    ['signal', 'a deploy', { ready: 1, dead: 0 }],
+    ['close', 'the job', { ready: 0, dead: 1 }],
+    ['signal', 'the job', { ready: 0, dead: 1 }],
+  ])('after a %s by %s leaves %j', async (how, by, stats) => {
+    const { cluster, client, other } = await startWithClients();
+    const stopping = new AbortController();
+    const stop = () => void (how === 'close' ? client.close() : stopping.abort());
+    const queue = client.queue('q', { value: numberSchema });
+    await queue.add(1);
+    const fail = async ({ stopSignal }: Owner): Promise<void> => {
+      if (by === 'the job') stop();
+      await aborted(stopSignal);
+      throw new Error('the upload was canceled');
+    };
+    const processing = queue.process(fail, { attempts: 1, signal: stopping.signal });
+    await cluster.advance(500);
+    stop();
+    await cluster.advanceUntil(processing);
+    expect(await other.queue('q', { value: numberSchema }).stats()).toMatchObject(stats);
+  });
+});
+
+describe('client.close', () => {
+  it.each(['election', 'partitions'] as const)(
+    'aborts the signal of %s with a reason that is no loss',
+    async (kind) => {
+      const { cluster, client } = await startWithClients();
+      const seen: unknown[] = [];
+      const work = async ({ signal }: Owner): Promise<void> => {
+        await aborted(signal);
+        seen.push(
+          signal.reason.code,
+          isLockLost(signal.reason),
+          await client.kv.get('k', { signal }).catch(isLockLost),
+        );
+      };
+      ROWS[kind].run(client, work, {}).catch(noop);
+      await cluster.advance(2_000);
+      await cluster.advanceUntil(client.close());
+      expect(seen).toEqual(['GRANT_LOST', false, false]);
+    },
+  );
+
+  it('lets a leader store its checkpoint under lostSignal', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const leading = client.election('e').lead(async (term) => {
+      await aborted(term.stopSignal);
+      await client.txn().require(term).then(put('checkpoint', '1')).commit({ signal: term.lostSignal });
+    });
+    await cluster.advance(500);
+    await cluster.advanceUntil(Promise.allSettled([leading, client.close()]));
+    expect(await other.kv.get('checkpoint')).not.toBeNull();
+  });
+
+  it('waits through an outage for its timeout, to revoke the leases of locks and consumers', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const consumer = await cluster.connect('consumer', { namespace: 'app/' });
+    const feedOf = (own: Client) => own.feed('f', { prefix: 'p/' });
+    await client.mutex('m').acquire({ ttl: 600_000 });
+    void feedOf(consumer).consume(noop, { ttl: 600_000 });
+    await cluster.advance(500);
+    await cluster.leader.crash();
+    await cluster.advance(5_000);
+    const closing = [client, consumer].map((own) => own.close({ timeout: 30_000 }));
+    await cluster.advance(12_000);
+    await cluster.recover();
+    await cluster.advanceUntil(Promise.all([...closing, other.kv.put('p/a', ''), other.mutex('m').acquire()]));
+    await cluster.advanceUntil(new Promise((resolve) => void feedOf(other).consume(resolve)));
+    expect(other.stats().leases).toBe(2);
+  });
+
+  it.each([
+    [30, 'for 30 s, pass 30000'],
+    ['30s', 'must be a number of milliseconds, not "30s"'],
+  ])('warns of the timeout %j', async (timeout, text) => {
+    const { cluster, client } = await startWithClients();
+    await cluster.advanceUntil(client.close({ timeout: timeout as number }));
+    expect(cluster.timeline.join()).toContain(text);
+  });
+});
