@@ -5,21 +5,15 @@
  */
 import type { Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
-import {
-  type ChannelCredentials,
-  type ChannelOptions,
-  Client,
-  connectivityState,
-  status,
-  type StatusObject,
-} from '@grpc/grpc-js';
+import { type ChannelOptions, Client, connectivityState, status, type StatusObject } from '@grpc/grpc-js';
 import { abortableTarget } from '#common/platform/abortable-target.js';
-import { socketPathOf } from '../lib/address.js';
+import { Dialer } from '#common/platform/dialer.js';
+import { authorityOf, socketPathOf } from '../lib/address.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import { isDialFailure } from './connect-failure.js';
 import { callStatus } from './grpc-status.js';
-import { ObservedCredentials } from './observed-credentials.js';
 import { openTunnel } from './proxy-tunnel.js';
+import type { TlsMaterial } from './tls-credentials.js';
 import type { CallStatus, Connection } from './transport.js';
 
 /**
@@ -40,7 +34,7 @@ export interface ChannelSettings {
   readonly address: string;
   /** An HTTP proxy that connects to the member. */
   readonly proxy: URL | undefined;
-  readonly credentials: ChannelCredentials;
+  readonly tls: TlsMaterial | undefined;
   readonly options: ChannelOptions;
   readonly clock: Clock;
 }
@@ -60,7 +54,7 @@ export class GrpcChannel {
 
   /** The caller must start a call immediately, which dials the name's IP addresses from the index `offset`. */
   constructor(settings: ChannelSettings, offset: number) {
-    const { address, proxy } = settings;
+    const { address, proxy, tls } = settings;
     this.#settings = settings;
     const dialed = proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`;
     const path = socketPathOf(address);
@@ -68,10 +62,9 @@ export class GrpcChannel {
       path === undefined
         ? abortableTarget(dialed, this.#sockets.signal, offset)
         : { target: `unix:${path}`, options: {} };
-    const credentials = new ObservedCredentials(settings.credentials, {
-      onDial: () => this.#onDial(),
-      onSocket: (socket) => this.#onSocket(socket),
-    });
+    const prepare = (socket: Socket): Promise<Socket> =>
+      this.#onSocket(socket).then(() => tls?.secure(socket, authorityOf(address)) ?? socket);
+    const credentials = new Dialer(prepare, { isSecure: tls !== undefined, onDial: () => this.#onDial() });
     this.client = new Client(target, credentials, { ...settings.options, ...options });
     this.#enter('name resolution', QUEUE_TIMEOUT_MS);
     this.#followState();

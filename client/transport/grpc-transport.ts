@@ -1,10 +1,10 @@
-import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
+import type { ChannelOptions } from '@grpc/grpc-js';
 import { authorityOf, socketPathOf } from '../lib/address.js';
 import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
 import { QUEUE_TIMEOUT_MS } from './grpc-channel.js';
 import { GrpcConnection } from './grpc-connection.js';
-import { TlsCredentials, TlsMaterial, type TlsOptions } from './tls-credentials.js';
+import { TlsMaterial, type TlsOptions } from './tls-credentials.js';
 import type { Connection, Transport } from './transport.js';
 
 /**
@@ -53,17 +53,14 @@ export class GrpcTransport implements Transport {
   }
 
   connect(address: string, hints?: { readonly expectsHeartbeats?: boolean }): Connection {
-    const authority = authorityOf(address);
     const proxy = socketPathOf(address) === undefined ? this.#proxy : undefined;
-    const credentials =
-      this.#tls === undefined ? ChannelCredentials.createInsecure() : new TlsCredentials(this.#tls, authority);
     const options: ChannelOptions = {
       ...CHANNEL_OPTIONS,
-      'grpc.default_authority': this.#tls?.tls.serverName ?? authority,
+      'grpc.default_authority': this.#tls?.tls.serverName ?? authorityOf(address),
     };
     // grpc-js also closes a connection if this process was too busy to read the response to a ping.
     if (hints?.expectsHeartbeats === true) options['grpc.keepalive_timeout_ms'] = QUEUE_TIMEOUT_MS;
-    return new GrpcConnection({ address, proxy, credentials, options, clock: systemClock }, () => {
+    return new GrpcConnection({ address, proxy, tls: this.#tls, options, clock: systemClock }, () => {
       const offset = this.#offsets.get(address) ?? 0;
       this.#offsets.set(address, offset + 1);
       return offset;

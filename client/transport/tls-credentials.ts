@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
 import { identityProblem } from '#common/platform/server-identity.js';
-import { handshake, TlsDialer } from '#common/platform/tls-dialer.js';
+import { handshake } from '#common/platform/dialer.js';
 import { BoundedMap } from '../lib/bounded-map.js';
 import type { Logger } from '../lib/logger.js';
 
@@ -74,19 +75,16 @@ export class TlsMaterial {
     }
     return this.#last;
   }
-}
 
-/**
- * TLS credentials for one member. Those of grpc-js cannot reload certificates, and send IP addresses as the SNI server
- * name, which TLS forbids.
- */
-export class TlsCredentials extends TlsDialer {
-  /** `address` is the member's `host:port`. */
-  constructor(material: TlsMaterial, address: string) {
-    const host = material.tls.serverName ?? address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
-    const trust = material.tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {};
-    const options = { checkServerIdentity: identityProblem, ...trust };
-    super(async (socket) => handshake(socket, host, { ...options, secureContext: await material.read() }));
+  /** Starts TLS with the current files, on an open connection to the member at `address` (`host:port`). */
+  async secure(socket: Socket, address: string): Promise<Socket> {
+    const host = this.tls.serverName ?? address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+    const trust = this.tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {};
+    return handshake(socket, host, {
+      checkServerIdentity: identityProblem,
+      ...trust,
+      secureContext: await this.read(),
+    });
   }
 }
 

@@ -1,12 +1,12 @@
 /** The TLS credentials with which a member dials a peer or etcd. They explain a failed handshake. */
 import type { ConnectionOptions } from 'node:tls';
-import { handshake, TlsDialer } from '#common/platform/tls-dialer.js';
+import { Dialer, handshake } from '#common/platform/dialer.js';
 import { dialProblem } from '../../tls/handshake-problems.js';
 
 /** Receives the reason when a handshake fails because of the TLS configuration, and not because of the network. */
 export type OnProblem = (problem: string) => void;
 
-export class DialCredentials extends TlsDialer {
+export class DialCredentials extends Dialer {
   constructor(host: string, options: ConnectionOptions, onProblem?: OnProblem) {
     const explain = (error: Error): Error => {
       const problem = dialProblem(error);

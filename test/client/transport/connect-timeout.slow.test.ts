@@ -3,7 +3,6 @@ import { promises as dns } from 'node:dns';
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import net, { type AddressInfo } from 'node:net';
-import { credentials } from '@grpc/grpc-js';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../client/lib/logger.js';
 import {
@@ -13,7 +12,7 @@ import {
   QUEUE_TIMEOUT_MS,
 } from '../../../client/transport/grpc-channel.js';
 import { GrpcConnection } from '../../../client/transport/grpc-connection.js';
-import { TlsCredentials, TlsMaterial } from '../../../client/transport/tls-credentials.js';
+import { TlsMaterial } from '../../../client/transport/tls-credentials.js';
 import type { CallStatus } from '../../../client/transport/transport.js';
 import { portThatDropsPackets, portThatStaysSilent, recordSockets } from '../../harness/silent-addresses.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
@@ -24,7 +23,7 @@ function setUp(port: number, settings: Partial<ChannelSettings> = {}) {
   const connection = new GrpcConnection({
     address: `member.test:${port}`,
     proxy: undefined,
-    credentials: credentials.createInsecure(),
+    tls: undefined,
     options: {
       'grpc.use_local_subchannel_pool': 1,
       'grpc.service_config_disable_resolution': 1,
@@ -60,23 +59,18 @@ it('GrpcTransport times out a TCP connect, closes the socket and resolves the na
 });
 
 it.each([
-  ['HTTP/2', credentials.createInsecure()],
-  ['TLS', new TlsCredentials(new TlsMaterial({}, silentLogger), 'member.test:1')],
-])(
-  'GrpcTransport leaves a slow %s handshake open for 20 s, although a unary call gives up sooner',
-  async (_, channelCredentials) => {
-    const { clock, connection, call, sockets } = setUp(await portThatStaysSilent(), {
-      credentials: channelCredentials,
-    });
-    const stream = new Promise((onEnd) => void connection.stream('/any/Stream', {}, { onMessage: onEnd, onEnd }));
-    expect(await call()).toEqual({ name: 'UNAVAILABLE', text: 'no answer within 3000 ms (handshake)', wasSent: false });
-    await clock.advance(QUEUE_TIMEOUT_MS - 1);
-    expect([connection.phase, sockets()[0]?.destroyed]).toEqual(['handshaking', false]);
-    await clock.advance(1);
-    expect(await stream).toMatchObject({ text: 'no answer within 20000 ms (handshake)' });
-    expect([connection.phase, sockets()[0]?.destroyed]).toEqual(['closed', true]);
-  },
-);
+  ['HTTP/2', undefined],
+  ['TLS', new TlsMaterial({}, silentLogger)],
+])('GrpcTransport leaves a slow %s handshake open for 20 s, although a unary call gives up sooner', async (_, tls) => {
+  const { clock, connection, call, sockets } = setUp(await portThatStaysSilent(), { tls });
+  const stream = new Promise((onEnd) => void connection.stream('/any/Stream', {}, { onMessage: onEnd, onEnd }));
+  expect(await call()).toEqual({ name: 'UNAVAILABLE', text: 'no answer within 3000 ms (handshake)', wasSent: false });
+  await clock.advance(QUEUE_TIMEOUT_MS - 1);
+  expect([connection.phase, sockets()[0]?.destroyed]).toEqual(['handshaking', false]);
+  await clock.advance(1);
+  expect(await stream).toMatchObject({ text: 'no answer within 20000 ms (handshake)' });
+  expect([connection.phase, sockets()[0]?.destroyed]).toEqual(['closed', true]);
+});
 
 it('GrpcTransport times out a proxy that does not respond to CONNECT', async () => {
   const port = await portThatStaysSilent();

@@ -1,19 +1,31 @@
-/** TLS credentials for grpc-js clients. The library's own send an IP address as the SNI name, which TLS forbids. */
+/**
+ * Channel credentials that pass each new socket of a grpc-js client to the caller. grpc-js gives no other access to its
+ * sockets. Its own TLS credentials cannot reload certificates, and send an IP address as the SNI name, which TLS forbids.
+ */
 import { isIP, type Socket } from 'node:net';
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
 
-export class TlsDialer extends ChannelCredentials {
-  readonly #secure: (socket: Socket) => Promise<TLSSocket>;
+interface DialOptions {
+  /** Whether `prepare` starts TLS. */
+  readonly isSecure: boolean;
+  /** Called when the name is resolved, and a TCP connection is about to be opened. */
+  readonly onDial?: () => void;
+}
 
-  /** `secure` calls `handshake` for each new connection. */
-  constructor(secure: (socket: Socket) => Promise<TLSSocket>) {
+export class Dialer extends ChannelCredentials {
+  readonly #prepare: (socket: Socket) => Promise<Socket>;
+  readonly #options: DialOptions;
+
+  /** `prepare` receives each open TCP connection, and resolves with the socket for HTTP/2, such as that of `handshake`. */
+  constructor(prepare: (socket: Socket) => Promise<Socket>, options: DialOptions = { isSecure: true }) {
     super();
-    this.#secure = secure;
+    this.#prepare = prepare;
+    this.#options = options;
   }
 
   override _isSecure(): boolean {
-    return true;
+    return this.#options.isSecure;
   }
 
   override _equals(other: ChannelCredentials): boolean {
@@ -24,8 +36,8 @@ export class TlsDialer extends ChannelCredentials {
     ...[, , callCredentials = CallCredentials.createEmpty()]: Parameters<ChannelCredentials['_createSecureConnector']>
   ): experimental.SecureConnector {
     return {
-      connect: async (socket) => ({ socket: await this.#secure(socket), secure: true }),
-      waitForReady: () => Promise.resolve(),
+      connect: async (socket) => ({ socket: await this.#prepare(socket), secure: this.#options.isSecure }),
+      waitForReady: async () => this.#options.onDial?.(),
       getCallCredentials: () => callCredentials,
       destroy: () => undefined,
     };
