@@ -2,7 +2,12 @@
  * A Connection to one member over grpc-js. A unary call is only passed to grpc-js once the channel is ready, so that
  * the client knows for certain, without parsing error texts, when a request was never sent.
  */
-import { type ClientDuplexStream, connectivityState, Metadata as GrpcMetadata, type StatusObject } from '@grpc/grpc-js';
+import {
+  type ClientUnaryCall as Call,
+  connectivityState,
+  Metadata as GrpcMetadata,
+  type StatusObject,
+} from '@grpc/grpc-js';
 import { type ChannelSettings, DIAL_TIMEOUT_MS, GrpcChannel } from './grpc-channel.js';
 import type { CallStatus, Connection, Metadata, Stream, StreamHandler, UnaryDone, UnaryOptions } from './transport.js';
 
@@ -16,11 +21,14 @@ const HARMLESS_METHOD = '/grpc.health.v1.Health/Check';
 
 const notSent = (name: CallStatus['name'], text: string): CallStatus => ({ name, text, wasSent: false });
 const GIVEN_UP: CallStatus = { name: 'CANCELLED', text: 'given up', wasSent: true };
+/** How long a call whose result is no longer wanted may keep running before its HTTP/2 stream is reset. */
+const ENDING_MS = 5_000;
 
 export class GrpcConnection implements Connection {
   readonly #settings: ChannelSettings;
   readonly #nextOffset: () => number;
-  readonly #calls = new OpenCalls();
+  /** The unfinished gRPC calls. */
+  readonly #calls = new Set<Call>();
   /** The current channel, created by the first call. */
   #channel: GrpcChannel | undefined;
   #isClosed = false;
@@ -54,8 +62,21 @@ export class GrpcConnection implements Connection {
     };
     this.#whenReady(deadline, (failure) => {
       if (isCanceled) return;
-      if (failure === undefined) leaveCall = this.#send(method, request, deadline, options.metadata, end);
-      else end(failure, undefined);
+      if (failure !== undefined) return end(failure, undefined);
+      const channel = this.#usableChannel();
+      const call = channel.client.makeUnaryRequest(
+        method,
+        identity,
+        asReceived,
+        request,
+        grpcMetadata(options.metadata),
+        { deadline },
+        (error, response) => {
+          if (error !== null) end(channel.statusOf(error, true), undefined);
+          else end({ name: 'OK', text: '', wasSent: true }, response);
+        },
+      );
+      leaveCall = this.#track(call);
     });
     return () => {
       isCanceled = true;
@@ -71,20 +92,59 @@ export class GrpcConnection implements Connection {
       return { send: ignore, pause: ignore, resume: ignore, cancel: ignore };
     }
     const channel = this.#usableChannel();
-    const call = channel.client.makeBidiStreamRequest<Uint8Array, Uint8Array>(
-      method,
-      identity,
-      asReceived,
-      grpcMetadata(metadata),
-    );
-    return new GrpcStream(call, channel, this.#calls, handler);
+    const call = channel.client.makeBidiStreamRequest(method, identity, asReceived, grpcMetadata(metadata));
+    const leaveCall = this.#track(call);
+    let isCanceled = false;
+    let isOver = false;
+    const end = (status: CallStatus): void => {
+      if (isOver) return;
+      isOver = true;
+      handler.onEnd(status);
+    };
+    call.on('data', (bytes: Uint8Array) => {
+      if (!isOver) handler.onMessage(bytes);
+    });
+    // The 'status' event reports the same failure, but an 'error' event without a listener would crash the process.
+    call.on('error', ignore);
+    call.on('status', (ended: StatusObject) => {
+      const status = channel.statusOf(ended, true);
+      // grpc-js reports the status while a paused call still buffers up to 16 messages. Each `read` emits one as 'data'.
+      while (status.name === 'OK' && call.readableLength > 0) call.read();
+      end(status);
+    });
+    return {
+      send(bytes, done) {
+        if (isOver || call.writableEnded) return;
+        call.write(bytes, (error?: Error | null) => {
+          if (done !== undefined && (error === undefined || error === null) && !isOver) done();
+        });
+      },
+      finish() {
+        if (!isOver) call.end();
+      },
+      pause: () => void call.pause(),
+      resume: () => void call.resume(),
+      // Half-closes the stream so that the member ends it without a stream reset, and discards the remaining messages. A
+      // stream that is already half-closed is reset, because nothing else stops the member from sending.
+      cancel() {
+        if (isOver || isCanceled) return;
+        isCanceled = true;
+        if (call.writableEnded) resetSoon([call]);
+        else {
+          call.end();
+          call.resume();
+          leaveCall();
+        }
+        queueMicrotask(() => end(GIVEN_UP));
+      },
+    };
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#channel?.close();
-    this.#calls.reset();
+    resetSoon(this.#calls);
   }
 
   /** Returns the channel, creating one if there is none or it has closed itself. A new one resolves the name again. */
@@ -96,29 +156,20 @@ export class GrpcConnection implements Connection {
     return this.#channel;
   }
 
-  /** Starts a unary call, and returns a function that abandons it. */
-  #send(
-    method: string,
-    request: Uint8Array,
-    deadline: number,
-    metadata: Metadata | undefined,
-    done: UnaryDone,
-  ): () => void {
-    const channel = this.#usableChannel();
-    const call = channel.client.makeUnaryRequest<Uint8Array, Uint8Array>(
-      method,
-      identity,
-      asReceived,
-      request,
-      grpcMetadata(metadata),
-      { deadline },
-      (error, response) => {
-        if (error !== null) done(channel.statusOf(error, true), undefined);
-        else done({ name: 'OK', text: '', wasSent: true }, response);
-      },
-    );
+  /**
+   * Tracks a call until it ends, and returns an idempotent function that abandons it. HTTP/2 servers close a connection
+   * that resets many streams, so an abandoned call gets ENDING_MS to finish before it is reset.
+   */
+  #track(call: Call): () => void {
+    let timer: NodeJS.Timeout | undefined;
     this.#calls.add(call);
-    return () => this.#calls.leave(call);
+    call.once('status', () => {
+      clearTimeout(timer);
+      this.#calls.delete(call);
+    });
+    return () => {
+      if (this.#calls.has(call)) timer ??= setTimeout(() => call.cancel(), ENDING_MS).unref();
+    };
   }
 
   /** Calls back asynchronously: with undefined once the channel is ready, or with the status of the failure. */
@@ -150,119 +201,15 @@ export class GrpcConnection implements Connection {
   }
 }
 
-class GrpcStream implements Stream {
-  readonly #call: ClientDuplexStream<Uint8Array, Uint8Array>;
-  readonly #calls: OpenCalls;
-  readonly #handler: StreamHandler;
-  #hasEnded = false;
-  #isCanceled = false;
-
-  constructor(
-    call: ClientDuplexStream<Uint8Array, Uint8Array>,
-    channel: GrpcChannel,
-    calls: OpenCalls,
-    handler: StreamHandler,
-  ) {
-    this.#call = call;
-    this.#calls = calls;
-    this.#handler = handler;
-    calls.add(call);
-    call.on('data', (bytes: Uint8Array) => {
-      if (!this.#hasEnded) handler.onMessage(bytes);
-    });
-    // The 'status' event reports the same failure, but an 'error' event without a listener would crash the process.
-    call.on('error', ignore);
-    call.on('status', (status: StatusObject) => {
-      const end = channel.statusOf(status, true);
-      // grpc-js reports the status while a paused call still buffers up to 16 messages. Each `read` emits one as 'data'.
-      while (end.name === 'OK' && call.readableLength > 0) call.read();
-      this.#end(end);
-    });
-  }
-
-  send(bytes: Uint8Array, done?: () => void): void {
-    if (this.#hasEnded || this.#call.writableEnded) return;
-    this.#call.write(bytes, (error?: Error | null) => {
-      if (done !== undefined && (error === undefined || error === null) && !this.#hasEnded) done();
-    });
-  }
-
-  finish(): void {
-    if (!this.#hasEnded) this.#call.end();
-  }
-
-  pause(): void {
-    this.#call.pause();
-  }
-
-  resume(): void {
-    this.#call.resume();
-  }
-
-  /**
-   * Half-closes the stream so that the member ends it without a stream reset, and discards the remaining messages. A
-   * stream that is already half-closed is reset, because nothing else stops the member from sending.
-   */
-  cancel(): void {
-    if (this.#hasEnded || this.#isCanceled) return;
-    this.#isCanceled = true;
-    if (this.#call.writableEnded) this.#calls.reset(this.#call);
-    else {
-      this.#call.end();
-      this.#call.resume();
-      this.#calls.leave(this.#call);
-    }
-    queueMicrotask(() => this.#end(GIVEN_UP));
-  }
-
-  #end(status: CallStatus): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    this.#handler.onEnd(status);
-  }
-}
-
 function grpcMetadata(metadata: Metadata | undefined): GrpcMetadata {
   const result = new GrpcMetadata();
   for (const [name, value] of Object.entries(metadata ?? {})) result.set(name, value);
   return result;
 }
 
-/** The methods that unary and streaming grpc-js calls have in common. */
-interface GrpcCall {
-  cancel(): void;
-  once(event: 'status', listener: () => void): unknown;
-}
-
-/** How long a call whose result is no longer wanted may keep running before its HTTP/2 stream is reset. */
-const ENDING_MS = 5_000;
-
-/**
- * Tracks a connection's unfinished gRPC calls. HTTP/2 servers close a connection that resets many streams, so an
- * abandoned call gets a grace period to finish before it is reset.
- */
-class OpenCalls {
-  /** Maps each unfinished call to its reset timer, which is only set once the call is abandoned. */
-  readonly #calls = new Map<GrpcCall, NodeJS.Timeout | undefined>();
-
-  add(call: GrpcCall): void {
-    this.#calls.set(call, undefined);
-    call.once('status', () => {
-      clearTimeout(this.#calls.get(call));
-      this.#calls.delete(call);
-    });
-  }
-
-  /** Abandons a call, and cancels it unless it ends within ENDING_MS. Ignores an ended or already abandoned call. */
-  leave(call: GrpcCall): void {
-    if (!this.#calls.has(call) || this.#calls.get(call) !== undefined) return;
-    this.#calls.set(call, setTimeout(() => call.cancel(), ENDING_MS).unref());
-  }
-
-  /** Cancels one call, or all, in a later tick: grpc-js never ends a call that is canceled in the tick that started it. */
-  reset(only?: GrpcCall): void {
-    setImmediate(() => {
-      for (const call of only === undefined ? [...this.#calls.keys()] : [only]) call.cancel();
-    });
-  }
+/** Cancels calls in a later tick: grpc-js never ends a call that is canceled in the tick that started it. */
+function resetSoon(calls: Iterable<Call>): void {
+  setImmediate(() => {
+    for (const call of [...calls]) call.cancel();
+  });
 }
