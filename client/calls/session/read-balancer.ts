@@ -1,37 +1,18 @@
-/**
- * Distributes reads that any member can serve across all members, round-robin. A member only receives reads once its
- * stream is open. Streams are opened on first use, and reopened with exponential backoff after a failure.
- */
-import { optionalPauseMs } from '../../core/backoff.js';
-import type { Clock } from '../../lib/clock.js';
+/** Distributes reads that any member can serve across all members, round-robin. */
 import type { Request } from '../../wire/request.js';
 import type { PendingCall } from '../pending-call.js';
-import { ReadStream, type ReadStreamHooks, type ReadStreamOptions } from './read-stream.js';
-
-interface MemberSlot {
-  readonly member: string;
-  stream: ReadStream | undefined;
-  failures: number;
-  /** The end of the backoff: no stream to this member is opened before this time. */
-  closedUntil: number;
-}
-
-/** Callbacks for all read streams. When a stream ends, each of its pending reads is passed to `onReturned`. */
-export interface ReadBalancerHooks extends Omit<ReadStreamHooks, 'onEnd'> {
-  optionsFor(member: string): ReadStreamOptions;
-}
+import { ReadStream, type ReadStreamOptions } from './read-stream.js';
 
 export class ReadBalancer {
-  readonly #slots: readonly MemberSlot[];
-  readonly #clock: Clock;
-  readonly #hooks: ReadBalancerHooks;
-  #nextIndex = 0;
-  #isClosed = false;
+  readonly #options: ReadStreamOptions;
+  readonly #members: readonly string[];
+  /** The stream of each member that has had its turn, by the index in `#members`. */
+  readonly #streams: (ReadStream | undefined)[] = [];
+  #index = 0;
 
-  constructor(addresses: readonly string[], clock: Clock, hooks: ReadBalancerHooks) {
-    this.#slots = addresses.map((member) => ({ member, stream: undefined, failures: 0, closedUntil: 0 }));
-    this.#clock = clock;
-    this.#hooks = hooks;
+  constructor(options: ReadStreamOptions) {
+    this.#options = options;
+    this.#members = options.rotation.addresses;
   }
 
   /**
@@ -39,41 +20,15 @@ export class ReadBalancer {
    * connected or is `main`, the member that serves the client's session stream.
    */
   take(call: PendingCall, main: string): boolean {
-    this.#nextIndex = (this.#nextIndex + 1) % this.#slots.length;
-    const slot = this.#slots[this.#nextIndex] as MemberSlot;
-    if (slot.member === main || this.#isClosed) return false;
-    if (slot.stream === undefined) this.#open(slot);
-    if (slot.stream?.isOpen !== true) return false;
-    slot.failures = 0;
-    slot.stream.submit(call);
-    return true;
+    this.#index = (this.#index + 1) % this.#members.length;
+    const member = this.#members[this.#index] as string;
+    if (member === main) return false;
+    return (this.#streams[this.#index] ??= new ReadStream(member, this.#options)).take(call);
   }
 
   /** Closes the extra streams that spread reads across members, because their client session has ended. */
   leaveAll(): void {
-    for (const { stream } of this.#slots) stream?.leave();
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.leaveAll();
-  }
-
-  #open(slot: MemberSlot): void {
-    if (this.#clock.now() < slot.closedUntil) return;
-    const options = this.#hooks.optionsFor(slot.member);
-    if (!options.connections.isServed) return;
-    const stream = new ReadStream(options, {
-      ...this.#hooks,
-      onEnd: (unanswered) => {
-        if (slot.stream !== stream) return;
-        slot.stream = undefined;
-        slot.failures += 1;
-        slot.closedUntil = this.#clock.now() + optionalPauseMs(slot.failures);
-        for (const call of unanswered) this.#hooks.onReturned(call);
-      },
-    });
-    slot.stream = stream;
+    for (const stream of this.#streams) stream?.leave();
   }
 }
 

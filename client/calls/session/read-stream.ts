@@ -1,7 +1,9 @@
 /**
  * An additional session stream to another member, for reads that any member can serve. When it ends or its member
- * stops serving, its pending reads are handed back to be retried on the main stream.
+ * stops serving, its pending reads are handed back to be retried on the main stream. It opens on first use, and reopens
+ * with exponential backoff.
  */
+import { optionalPauseMs } from '../../core/backoff.js';
 import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, requestsFrame } from '../../wire/client-frames.js';
@@ -15,64 +17,37 @@ import type { PendingCall } from '../pending-call.js';
 
 const FRAME_BYTES_MAX = 512 * 1024;
 
-export interface ReadStreamHooks {
+export interface ReadStreamOptions extends CallerOptions, FailoverOptions {
+  /** Returns the session that a new stream joins. */
+  session(): ExchangeOptions;
   onResponse(call: PendingCall, reader: ResponseReader): void;
   onRefusal(call: PendingCall, refusal: Refusal): void;
-  /** Called for a read that failed with a retryable error, so that it can be sent to another member. */
+  /** Called for a read that has lost its stream or failed with a retryable error, so that another member can serve it. */
   onReturned(call: PendingCall): void;
-  /** Called once when the stream ends, as the last callback, with the reads that have no reply. */
-  onEnd(unanswered: readonly PendingCall[]): void;
-}
-
-export interface ReadStreamOptions extends ExchangeOptions, CallerOptions, FailoverOptions {
-  readonly member: string;
 }
 
 export class ReadStream {
+  readonly #member: string;
   readonly #options: ReadStreamOptions;
-  readonly #hooks: ReadStreamHooks;
-  readonly #ledger: SessionLedger<PendingCall>;
-  readonly #link: Link;
-  #isOpen = false;
+  #ledger: SessionLedger<PendingCall>;
+  #link: Link | undefined;
+  #failures = 0;
+  /** The end of the backoff: no link is opened before this time. */
+  #closedUntil = 0;
   #isFlushDue = false;
   #isSending = false;
 
-  constructor(options: ReadStreamOptions, hooks: ReadStreamHooks) {
+  constructor(member: string, options: ReadStreamOptions) {
+    this.#member = member;
     this.#options = options;
-    this.#hooks = hooks;
     this.#ledger = new SessionLedger(options.random);
-    const { member, clock, connections, tokens } = options;
-    this.#link = new Link({
-      connections,
-      clock,
-      method: EXCHANGE,
-      connection: connections.to(member),
-      metadata: tokens.metadata(),
-      onChange: () => this.#link.state === 'serving' || this.#fail(),
-      onEnd: (end) => {
-        // Refresh the token, so that the next stream opens with a valid one.
-        if (codeOfEnd(end) === 'INVALID_AUTH_TOKEN') tokens.refresh().catch(() => undefined);
-        this.#fail();
-      },
-    });
-    this.#link.reader = new Exchange(this.#link, options, {
-      onWelcome: (welcome) => {
-        this.#isOpen = true;
-        this.#ledger.begin(welcome);
-        this.#link.markReady();
-      },
-      onReplies: (bytes) => this.#onReplies(bytes),
-      expectsReply: () => this.#ledger.inFlightCount > 0,
-      onSilence: () => this.#fail(),
-    });
   }
 
-  /** True from the completed handshake until the stream ends. */
-  get isOpen(): boolean {
-    return this.#isOpen;
-  }
-
-  submit(call: PendingCall): void {
+  /** Sends the read. Returns false, without sending, until the stream has completed its handshake. */
+  take(call: PendingCall): boolean {
+    if (this.#link === undefined) this.#open();
+    if (this.#link?.isReady !== true) return false;
+    this.#failures = 0;
     call.giveUp = () => {
       const outcome = this.#ledger.giveUp(call);
       this.#flushSoon();
@@ -80,19 +55,52 @@ export class ReadStream {
     };
     this.#ledger.submit(call);
     this.#flushSoon();
+    return true;
   }
 
-  /** Closes the stream and passes its unanswered reads to the `onEnd` hook. */
+  /** Closes the link, if any, and passes its unanswered reads to `onReturned`. */
   leave(): void {
+    if (this.#link === undefined) return;
     this.#link.close();
-    this.#isOpen = false;
-    this.#hooks.onEnd(this.#ledger.pendingEntries());
+    this.#link = undefined;
+    this.#isSending = false;
+    this.#failures += 1;
+    this.#closedUntil = this.#options.clock.now() + optionalPauseMs(this.#failures);
+    for (const call of this.#ledger.pendingEntries()) this.#options.onReturned(call);
+    this.#ledger = new SessionLedger(this.#options.random);
   }
 
-  #fail(): void {
-    const { state, connection } = this.#link;
+  #open(): void {
+    const { clock, connections, tokens } = this.#options;
+    if (clock.now() < this.#closedUntil || !connections.isServed) return;
+    const link: Link = new Link({
+      connections,
+      clock,
+      method: EXCHANGE,
+      connection: connections.to(this.#member),
+      metadata: tokens.metadata(),
+      onChange: () => link.state === 'serving' || this.#fail(link),
+      onEnd: (end) => {
+        // Refresh the token, so that the next stream opens with a valid one.
+        if (codeOfEnd(end) === 'INVALID_AUTH_TOKEN') tokens.refresh().catch(() => undefined);
+        this.#fail(link);
+      },
+    });
+    this.#link = link;
+    link.reader = new Exchange(link, this.#options.session(), {
+      onWelcome: (welcome) => {
+        this.#ledger.begin(welcome);
+        link.markReady();
+      },
+      onReplies: (bytes) => this.#onReplies(bytes),
+      expectsReply: () => this.#ledger.inFlightCount > 0,
+      onSilence: () => this.#fail(link),
+    });
+  }
+
+  #fail({ state, connection, isClosed }: Link): void {
     // During an election, the other streams need the connection.
-    if (state !== 'leaderless' && !(this.#link.isClosed && connection.hasLinks)) connection.retire();
+    if (state !== 'leaderless' && !(isClosed && connection.hasLinks)) connection.retire();
     this.leave();
   }
 
@@ -106,13 +114,13 @@ export class ReadStream {
   }
 
   #flush(): void {
-    if (!this.#isOpen || this.#isSending) return;
-    const { clock, member, stats } = this.#options;
+    if (this.#link?.isReady !== true || this.#isSending) return;
+    const { clock, stats } = this.#options;
     const now = clock.now();
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
     const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
     if (cancels.length + calls.length === 0) return;
-    for (const call of calls) call.markSent(member, now);
+    for (const call of calls) call.markSent(this.#member, now);
     stats.sent += calls.length;
     stats.frames += 1;
     this.#isSending = true;
@@ -126,10 +134,10 @@ export class ReadStream {
     eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
       const call = this.#ledger.answered(number);
       if (call === undefined) return;
-      if (field !== FAILURE_FIELD) return this.#hooks.onResponse(call, reader);
+      if (field !== FAILURE_FIELD) return this.#options.onResponse(call, reader);
       const refusal = readFailure(reader);
-      if (refusal.retryable) this.#hooks.onReturned(call);
-      else this.#hooks.onRefusal(call, refusal);
+      if (refusal.retryable) this.#options.onReturned(call);
+      else this.#options.onRefusal(call, refusal);
     });
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }

@@ -100,8 +100,9 @@ export class SessionCaller implements Caller {
       this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
     });
     this.writes = this.#pending.writes;
-    this.#readBalancer = new ReadBalancer(options.rotation.addresses, options.clock, {
-      optionsFor: (member) => ({ ...options, clientName, member, sessionId: this.#sessionId }),
+    this.#readBalancer = new ReadBalancer({
+      ...options,
+      session: () => ({ clientName, clock: options.clock, sessionId: this.#sessionId }),
       onResponse: (call, reader) => this.#pending.resolve(call, reader),
       onRefusal: (call, refusal) => this.#refuse(call, refusal),
       onReturned: (call) => {
@@ -240,7 +241,7 @@ export class SessionCaller implements Caller {
     this.#keepalive.stop();
     this.#leaderMove.reset();
     this.#pending.stop();
-    this.#readBalancer.close();
+    this.#readBalancer.leaveAll();
     this.#detected?.reject(new QuorateError('CLOSED'));
     this.#rejectAll(this.#ledger.pendingEntries());
     this.#options.notices.close(CLOSED_DETAIL);
