@@ -1,39 +1,14 @@
 import { optionalPauseMs } from '../../core/backoff.js';
 import { addressOf } from '../../core/endpoints.js';
-import type { MemberRotation } from '../../core/member-rotation.js';
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { LoadControl } from '../../core/load-control.js';
+import type { Timer } from '../../lib/clock.js';
 import type { Leadership } from '../../wire/server-frames.js';
-import type { CallerEvent } from '../caller.js';
+import type { CallerOptions } from '../caller.js';
 import type { ConnectionManager } from '../failover/connection-manager.js';
 
-/** Tracks the leader that the members last reported, and emits `leaderChanged` events. */
-export class KnownLeader {
-  readonly #rotation: Pick<MemberRotation, 'learn' | 'prefer'>;
-  readonly #onEvent: (event: CallerEvent) => void;
-  #term = 0;
-  #id = 0n;
-  #address: string | undefined;
-
-  constructor(rotation: Pick<MemberRotation, 'learn' | 'prefer'>, onEvent: (event: CallerEvent) => void) {
-    this.#rotation = rotation;
-    this.#onEvent = onEvent;
-  }
-
-  /** The leader's client address. Undefined without a leader, or if the client does not use it, as behind a proxy. */
-  get address(): string | undefined {
-    return this.#address;
-  }
-
-  /** Returns whether the leader or the term has changed. */
-  update({ leaderId, term, clientUrls, memberUrls }: Leadership): boolean {
-    this.#rotation.learn(memberUrls.map(addressOf));
-    this.#address = this.#rotation.prefer(clientUrls.map(addressOf));
-    if (term < this.#term || (term === this.#term && leaderId === this.#id)) return false;
-    this.#term = term;
-    this.#id = leaderId;
-    this.#onEvent({ kind: 'leaderChanged', leader: this.#address ?? clientUrls[0], term });
-    return true;
-  }
+interface LeaderMoveOptions extends Pick<CallerOptions, 'rotation' | 'clock' | 'onEvent'> {
+  readonly connections: ConnectionManager;
+  readonly load: LoadControl;
 }
 
 /** The move is less urgent than a failover, so clients spread it over this many times as long. */
@@ -41,26 +16,37 @@ const SPREAD_FACTOR = 4;
 
 /** Times the move of the session stream to the leader, because writes through a follower take an extra hop. */
 export class LeaderMove {
-  readonly #clock: Clock;
-  readonly #connections: ConnectionManager;
+  readonly #options: LeaderMoveOptions;
   readonly #move: () => void;
+  #term = 0;
+  #leaderId = 0n;
+  /** The leader's client address. Undefined without a leader, or if the client does not use it, as behind a proxy. */
+  #address: string | undefined;
   #timer: Timer | undefined;
   #misses = 0;
   /** The first call from this time on starts the move. */
   #dueAt = Infinity;
 
-  constructor(clock: Clock, connections: ConnectionManager, move: () => void) {
-    this.#connections = connections;
-    this.#clock = clock;
-    this.#move = () => (connections.isServed ? move() : this.missed());
+  constructor(options: LeaderMoveOptions, moveTo: (address: string | undefined) => void) {
+    this.#options = options;
+    this.#move = () => (options.connections.isServed ? moveTo(this.#address) : this.missed());
   }
 
-  /**
-   * Moves at once, unless the members are crowded. The moves of many clients would overload a new leader just
-   * when leases must be renewed, so each moves later, and only if it makes calls.
-   */
-  start(): void {
-    this.#moveAfter(0);
+  /** Starts the move to a reported leader, and emits `leaderChanged`. `suspect` is a member that the session has left. */
+  update({ leaderId, term, clientUrls, memberUrls }: Leadership, suspect?: string): void {
+    const { rotation, load, onEvent } = this.#options;
+    rotation.learn(memberUrls.map(addressOf));
+    this.#address = rotation.prefer(clientUrls.map(addressOf));
+    if (term > this.#term || (term === this.#term && leaderId !== this.#leaderId)) {
+      this.#term = term;
+      this.#leaderId = leaderId;
+      onEvent({ kind: 'leaderChanged', leader: this.#address ?? clientUrls[0], term });
+      this.reset();
+      load.reset();
+    }
+    // Returning at once to a leader that the client has just left could move the session back and forth.
+    if (suspect !== undefined && suspect === this.#address) this.missed();
+    else this.#moveAfter(0);
   }
 
   called(now: number): void {
@@ -82,11 +68,15 @@ export class LeaderMove {
     this.#dueAt = Infinity;
   }
 
+  /**
+   * Moves after `pauseMs`, unless the members are crowded. The moves of many clients would overload a new leader just
+   * when leases must be renewed, so each moves later, and only if it makes calls.
+   */
   #moveAfter(pauseMs: number): void {
-    const { spreadMs, isCrowded } = this.#connections.policy;
+    const { spreadMs, isCrowded } = this.#options.connections.policy;
     this.#timer?.cancel();
-    if (isCrowded) this.#dueAt = this.#clock.now() + pauseMs + SPREAD_FACTOR * spreadMs;
-    else if (pauseMs > 0) this.#timer = this.#clock.setTimer(this.#move, pauseMs);
+    if (isCrowded) this.#dueAt = this.#options.clock.now() + pauseMs + SPREAD_FACTOR * spreadMs;
+    else if (pauseMs > 0) this.#timer = this.#options.clock.setTimer(this.#move, pauseMs);
     else this.#move();
   }
 }

@@ -19,7 +19,6 @@ import type { Request } from '../../wire/request.js';
 import {
   eachReply,
   FAILURE_FIELD,
-  type Leadership,
   NOTICE_FIELD,
   readFailure,
   VOID_FIELD,
@@ -33,7 +32,7 @@ import type { Link } from '../failover/link.js';
 import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js';
 import type { GrantNotices } from './grant-notices.js';
 import type { History } from '../history.js';
-import { KnownLeader, LeaderMove } from './leader.js';
+import { LeaderMove } from './leader.js';
 import type { DroppedCalls } from '../dropped-calls.js';
 import { PendingCall } from '../pending-call.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
@@ -67,7 +66,6 @@ export class SessionCaller implements Caller {
   readonly #ledger: SessionLedger<PendingCall>;
   readonly #pending: PendingCalls<PendingCall>;
   readonly #readBalancer: ReadBalancer;
-  readonly #leader: KnownLeader;
   readonly #leaderMove: LeaderMove;
   readonly #failover: Failover<Exchange>;
   readonly #keepalive: SessionKeepalive;
@@ -126,8 +124,10 @@ export class SessionCaller implements Caller {
       },
       onLoginFailed: (error) => this.#onNoToken(error),
     });
-    this.#leader = new KnownLeader(options.rotation, options.onEvent);
-    this.#leaderMove = new LeaderMove(options.clock, options.connections, () => this.#moveToLeader());
+    this.#leaderMove = new LeaderMove(options, (address) => {
+      if (address !== undefined && this.#current !== undefined) this.#failover.moveTo(address);
+      if (this.#successor?.isClosed === true) this.#endDrain();
+    });
     this.#keepalive = new SessionKeepalive(options.clock, (call) => {
       if (this.#pending.isClosing) return;
       this.#pending.addBackground();
@@ -260,7 +260,7 @@ export class SessionCaller implements Caller {
       {
         onWelcome: (welcome) => this.#onWelcome(link, welcome),
         onReplies: (bytes) => this.#onReplies(link, bytes),
-        onLeadership: (leadership) => link === this.#current && this.#onLeadership(leadership),
+        onLeadership: (leadership) => link === this.#current && this.#leaderMove.update(leadership),
         // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
         // A wait for a lock counts only without heartbeats, where a probe then checks the member.
         expectsReply: () => this.#isSending || (link.heartbeat === undefined ? isWaiting() : this.#ledger.isReplyDue),
@@ -314,7 +314,7 @@ export class SessionCaller implements Caller {
     this.#options.onEvent({ kind: 'connected', member });
     this.#detected?.resolve('session');
     this.#keepalive.keepSession(welcome.sessionTtlMs);
-    this.#onLeadership(welcome.leadership, suspect);
+    this.#leaderMove.update(welcome.leadership, suspect);
     this.#flush();
   }
 
@@ -353,22 +353,6 @@ export class SessionCaller implements Caller {
     if (found instanceof QuorateError) this.#detected?.reject(found);
     else this.#detected?.resolve(found);
     return true;
-  }
-
-  #onLeadership(leadership: Leadership, suspect?: string): void {
-    if (this.#leader.update(leadership)) {
-      this.#leaderMove.reset();
-      this.#options.load.reset();
-    }
-    // Returning at once to a leader that the client has just left could move the session back and forth.
-    if (suspect !== undefined && suspect === this.#leader.address) this.#leaderMove.missed();
-    else this.#leaderMove.start();
-  }
-
-  #moveToLeader(): void {
-    const { address } = this.#leader;
-    if (address !== undefined && this.#current !== undefined) this.#failover.moveTo(address);
-    if (this.#successor?.isClosed === true) this.#endDrain();
   }
 
   #flushSoon(): void {
