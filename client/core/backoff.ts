@@ -11,30 +11,9 @@ export function backoffMs(attempt: number, random: Random): number {
   return random.below(limit + 1);
 }
 
-/** The delays between the reconnects of a stream: none after the first failure, and then exponential backoff. */
-export class ReconnectBackoff {
-  readonly #random: Random;
-  #failures = 0;
-
-  constructor(random: Random) {
-    this.#random = random;
-  }
-
-  /** The number of failures since the last `reset`. */
-  get failures(): number {
-    return this.#failures;
-  }
-
-  /** Counts a failure, and returns the delay before the next attempt. */
-  failed(): number {
-    const pauseMs = this.#failures === 0 ? 0 : backoffMs(this.#failures, this.#random);
-    this.#failures += 1;
-    return pauseMs;
-  }
-
-  reset(): void {
-    this.#failures = 0;
-  }
+/** Returns the delay before a reconnect: none after the first failure, and then exponential backoff. */
+export function reconnectPauseMs(failures: number, random: Random): number {
+  return failures === 1 ? 0 : backoffMs(failures - 1, random);
 }
 
 /** Shortens a backoff for a deadline, but at most tenfold, because many clients may have that deadline at once. */

@@ -4,7 +4,7 @@
  */
 import { HEARTBEAT_MS } from '#common/heartbeats.js';
 import type { Random } from '../lib/random.js';
-import { ReconnectBackoff, shortened } from './backoff.js';
+import { reconnectPauseMs, shortened } from './backoff.js';
 import type { MemberRotation } from './member-rotation.js';
 
 /** The wait for a member that may only be slow. After the loss of a member, streams wait one heartbeat interval. */
@@ -84,7 +84,7 @@ interface Dial {
 type Step<C> = Dial | { readonly at: number; readonly connection: C };
 
 interface AddressState {
-  readonly backoff: ReconnectBackoff;
+  failures: number;
   /** When the address was last dialed or lost a connection, and the pause that follows. */
   triedAt: number;
   pauseMs: number;
@@ -147,17 +147,16 @@ export class ConnectionPolicy {
   /** Records the first successful request on a connection. */
   succeeded(address: string): void {
     const state = this.#stateOf(address);
-    state.backoff.reset();
+    state.failures = 0;
     state.isRefusing = false;
   }
 
   lost(address: string, hasServed: boolean, now: number): void {
     const state = this.#stateOf(address);
-    Object.assign(state, {
-      triedAt: now,
-      pauseMs: state.backoff.failed(),
-      isRefusing: !hasServed,
-    });
+    state.failures += 1;
+    state.triedAt = now;
+    state.pauseMs = reconnectPauseMs(state.failures, this.#random);
+    state.isRefusing = !hasServed;
     this.#recoveredAt = Infinity;
   }
 
@@ -296,12 +295,7 @@ export class ConnectionPolicy {
   }
 
   #stateOf(address: string): AddressState {
-    const state = this.#addresses.get(address) ?? {
-      backoff: new ReconnectBackoff(this.#random),
-      triedAt: -Infinity,
-      pauseMs: 0,
-      isRefusing: false,
-    };
+    const state = this.#addresses.get(address) ?? { failures: 0, triedAt: -Infinity, pauseMs: 0, isRefusing: false };
     if (this.#addresses.size > ADDRESSES_MAX) this.#addresses.clear();
     this.#addresses.set(address, state);
     return state;

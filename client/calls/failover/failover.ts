@@ -2,7 +2,7 @@
  * Keeps a long-lived stream on a member that is serving. While no link is serving, it opens further links on the
  * connections that the ConnectionManager chooses. The current link stays in use until a better one is ready.
  */
-import { ReconnectBackoff, shortened } from '../../core/backoff.js';
+import { reconnectPauseMs, shortened } from '../../core/backoff.js';
 import { type LinkState, PATIENCE_MS, type Search } from '../../core/connection-policy.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Metadata } from '../../transport/transport.js';
@@ -70,7 +70,6 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
   readonly priority: Seeker['priority'];
   readonly #options: FailoverOptions;
   readonly #hooks: FailoverHooks<Owner>;
-  readonly #backoff: ReconnectBackoff;
   /** The open links, oldest first. */
   #all: readonly Owner[] = [];
   #current: Owner | undefined;
@@ -81,6 +80,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
   #refusals: Search<ManagedConnection>['refusals'];
   /** The search pauses during a login, because every further link would be rejected too. */
   #isLoggingIn = false;
+  #failures = 0;
   #openTimeouts = 0;
   #hadHeartbeats = false;
   #isRunning = false;
@@ -89,7 +89,6 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
     this.priority = hooks.priority ?? 'normal';
     this.#options = options;
     this.#hooks = hooks;
-    this.#backoff = new ReconnectBackoff(options.random);
   }
 
   get current(): Owner | undefined {
@@ -142,7 +141,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
 
   /** Records a successful request, so that the next failure reconnects immediately. */
   resetBackoff(link = this.#current?.link): void {
-    this.#backoff.reset();
+    this.#failures = 0;
     this.#refusals = undefined;
     if (link !== undefined) this.#options.connections.succeeded(link.connection);
   }
@@ -255,7 +254,8 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
 
   #refused(connection: ManagedConnection): void {
     const others = this.#refusals?.connections.filter((one) => one !== connection && !one.isRetired) ?? [];
-    const pauseMs = shortened(this.#backoff.failed(), this.#hooks.delayMsMax?.(false));
+    this.#failures += 1;
+    const pauseMs = shortened(reconnectPauseMs(this.#failures, this.#options.random), this.#hooks.delayMsMax?.(false));
     this.#refusals = { connections: [...others, connection], retryAt: this.#options.clock.now() + pauseMs };
   }
 
@@ -272,7 +272,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
     }
     this.#isLoggingIn = false;
     // If a member also rejects the new token, the other members get their turn.
-    if (this.#backoff.failures === 0 && !connection.isRetired && this.search() !== undefined) this.open(connection);
+    if (this.#failures === 0 && !connection.isRetired && this.search() !== undefined) this.open(connection);
     this.#refused(connection);
     this.#update();
   }
