@@ -39,6 +39,8 @@ const PROBLEMS: { readonly [State in LinkState]?: string } = {
 
 export interface FailoverOptions extends Pick<CallerOptions, 'tokens' | 'clock' | 'random'> {
   readonly connections: ConnectionManager;
+  /** The metadata that names the client. */
+  readonly identity?: Metadata;
 }
 
 export interface LinkOwner extends LinkReader {
@@ -163,7 +165,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
   }
 
   open(connection: ManagedConnection, purpose?: 'move' | 'repeat'): void {
-    const { connections, tokens, clock } = this.#options;
+    const { connections, tokens, identity, clock } = this.#options;
     const { method, metadata } = this.#hooks;
     const openedAt = clock.now();
     const credentials = tokens.metadata();
@@ -172,7 +174,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
       clock,
       connections,
       connection,
-      metadata: { ...credentials, ...metadata },
+      metadata: { ...credentials, ...identity, ...metadata },
       isRepeat: purpose === 'repeat',
       timeoutRounds: Math.floor(this.#openTimeouts / connections.rotation.configured.length),
       // A candidate on etcd sends nothing, so it can replace only a link that has failed.

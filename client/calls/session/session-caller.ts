@@ -47,8 +47,6 @@ const DRAIN_MS = 1_000;
 const CLOSED_DETAIL = 'the client was closed before the call finished';
 
 export interface SessionCallerOptions extends CallerOptions, FailoverOptions {
-  /** The metadata that names the client. */
-  readonly identity?: Readonly<Record<string, string>>;
   readonly logger: Logger;
   readonly load: LoadControl;
   readonly dropped: DroppedCalls;
@@ -110,7 +108,6 @@ export class SessionCaller implements Caller {
     });
     this.#failover = new Failover(options, {
       method: EXCHANGE,
-      metadata: options.identity,
       create: (link) => this.#createExchange(link),
       onSwitch: (exchange, left) => {
         if (left !== undefined) this.#reportLoss(left.member, left.reason, true);

@@ -4,7 +4,6 @@
  */
 import type { Revision } from '../../core/ids.js';
 import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import type { Metadata } from '../../transport/transport.js';
 import { classifyStatus } from '../call-faults.js';
 import type { ClientState } from '../caller.js';
 import { Failover, type FailoverOptions, type LinkOwner } from '../failover/failover.js';
@@ -13,8 +12,6 @@ import { warnOfRefusedLink } from '../refusal-warnings.js';
 import type { Logger } from '../../lib/logger.js';
 
 export interface StreamOptions extends FailoverOptions {
-  /** The metadata that names the client. */
-  readonly identity?: Metadata;
   readonly logger?: Pick<Logger, 'warn'> | undefined;
 }
 
@@ -52,7 +49,7 @@ export class MemberStream {
     const failover: Failover<LinkOwner> = new Failover(options, {
       method,
       // With `hasleader`, a member that has no leader fails the stream instead of silently sending no updates.
-      metadata: { ...options.identity, hasleader: 'true' },
+      metadata: { hasleader: 'true' },
       // Without a preference, the watches of all clients would follow their sessions to the leader.
       rank: ({ address, health }) =>
         address === options.connections.rotation.first &&

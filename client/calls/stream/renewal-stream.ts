@@ -1,13 +1,11 @@
 /** One keepalive stream to one member. It matches the responses to the renewals, and sets their deadline. */
 import type { CallStatus } from '../../transport/transport.js';
 import { keepAliveMessage, readKeepAliveResponse, REBIND_ID, type Renewed } from '../../wire/lease-wire.js';
-import type { LinkOwner } from '../failover/failover.js';
+import type { Failover, LinkOwner } from '../failover/failover.js';
 import type { Link } from '../failover/link.js';
 import type { KeptLease, Renewal } from './kept-lease.js';
 
 export interface RenewalHooks {
-  /** Returns whether `stream` is not current yet. */
-  isCandidate(stream: RenewalStream): boolean;
   onResponse(stream: RenewalStream, renewal: Renewal, response: Renewed): void;
   /** Called when the member requests a renewal of all bound leases, because the leader has changed. */
   onRebind(): void;
@@ -19,14 +17,16 @@ export interface RenewalHooks {
 
 export class RenewalStream implements LinkOwner {
   readonly link: Link;
+  readonly #failover: Failover<RenewalStream>;
   readonly #hooks: RenewalHooks;
   /** The renewals without a response. Members respond in this order, but a proxy need not. */
   readonly #pending: Renewal[] = [];
   /** The shortest response timeout since there was no pending renewal. */
   #timeoutMs = Infinity;
 
-  constructor(link: Link, hooks: RenewalHooks) {
+  constructor(link: Link, failover: Failover<RenewalStream>, hooks: RenewalHooks) {
     this.link = link;
+    this.#failover = failover;
     this.#hooks = hooks;
   }
 
@@ -44,7 +44,7 @@ export class RenewalStream implements LinkOwner {
 
   /** A candidate that has nothing to renew waits for a heartbeat. */
   expectsReply(): boolean {
-    return this.#pending.length > 0 || this.#hooks.isCandidate(this);
+    return this.#pending.length > 0 || this !== this.#failover.current;
   }
 
   onMessage(bytes: Uint8Array): void {
@@ -54,6 +54,7 @@ export class RenewalStream implements LinkOwner {
     if (at < 0) return;
     const renewal = (at === 0 ? this.#pending.shift() : this.#pending.splice(at, 1)[0]) as Renewal;
     if (this.#pending.length === 0) this.#timeoutMs = Infinity;
+    this.#failover.resetBackoff(this.link);
     this.#hooks.onResponse(this, renewal, response);
     this.#setDeadline();
     this.link.markReady();

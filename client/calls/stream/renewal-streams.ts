@@ -14,7 +14,7 @@ import { warnOfRefusedLink } from '../refusal-warnings.js';
 /** After this many spare streams in a row have reached the main stream's member, the further tries back off. */
 const SPARE_TRIES = 6;
 
-export interface RenewalStreamsHooks extends Omit<RenewalHooks, 'isCandidate'> {
+export interface RenewalStreamsHooks extends RenewalHooks {
   onOpened(stream: RenewalStream): void;
   /** Called when `current` may have changed. */
   onChange(): void;
@@ -67,14 +67,6 @@ export class RenewalStreams {
   }
 
   #createFailover(options: StreamOptions, hooks: RenewalStreamsHooks, isSpare: boolean): Failover<RenewalStream> {
-    const streamHooks: RenewalHooks = {
-      ...hooks,
-      isCandidate: (stream) => stream !== failover.current,
-      onResponse(stream, renewal, response) {
-        failover.resetBackoff(stream.link);
-        hooks.onResponse(stream, renewal, response);
-      },
-    };
     const failover: Failover<RenewalStream> = new Failover(options, {
       method: KEEP_ALIVE,
       priority: isSpare ? 'optional' : 'keepalive',
@@ -86,8 +78,7 @@ export class RenewalStreams {
         if (!connection.hasBulk) return 0;
         return failover.all.some(({ link }) => link.state === 'congested') ? Infinity : 1;
       },
-      metadata: options.identity,
-      create: (link) => new RenewalStream(link, streamHooks),
+      create: (link) => new RenewalStream(link, failover, hooks),
       onOpened(stream) {
         hooks.onOpened(stream);
         // A stream with renewals is ready only after a response, so that it does not displace a renewal in flight.
