@@ -236,7 +236,6 @@ export interface SharedDeps
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
-  readonly identity: Readonly<Record<string, string>>;
 }
 
 /** @internal Builds the SharedDeps. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
@@ -398,23 +397,15 @@ async function newestRevision(caller: Caller, requests: Requests): Promise<Revis
 
 /** @internal */
 export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactlyOnce: () => boolean): Client {
-  const { connections, tokens, identity, history, requests, board, stats, clock, random, logger } = deps;
+  const { history, requests, board, stats, clock, logger } = deps;
   const streams: WatchStreamOptions = {
-    connections,
-    tokens,
-    identity,
-    history,
-    openStreams: deps.openStreams,
+    ...deps,
     namespace: requests.namespace,
-    clock,
-    random,
-    logger,
     onReconnect: (member, reason) => deps.onEvent({ kind: 'reconnecting', member, reason }),
   };
   history.begin(() => newestRevision(caller, requests));
   const watches = new WatchStream(streams);
-  const leaseKeeper =
-    deps.renewer ?? new LeaseKeeper({ connections, session: deps.renewals, tokens, identity, clock, random, logger });
+  const leaseKeeper = deps.renewer ?? new LeaseKeeper({ ...deps, session: deps.renewals });
   deps.guard?.listeners.add((clusterId, isReplacement) => {
     if (isReplacement) {
       // A restored cluster may have a lease, but not the locks and keys that were attached to it after the backup.
@@ -424,20 +415,8 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     deps.renewer?.useCluster(clusterId);
   });
   return new Client({
-    requests,
-    board,
-    clock,
-    random,
-    logger,
-    instance: deps.instance,
-    timeoutMs: deps.timeoutMs,
-    strictOptions: deps.strictOptions,
-    waitForOwnLocks: deps.waitForOwnLocks,
-    tokenMonitor: deps.tokenMonitor,
-    notices: deps.notices,
+    ...deps,
     admission: new Admission(deps),
-    memberEnded: deps.memberEnded,
-    end: deps.end,
     admin: new Admin(deps),
     caller: new TracedCaller(caller),
     isExactlyOnce,

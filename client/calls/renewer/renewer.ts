@@ -14,7 +14,7 @@ import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 
 const { memory, addresses, tls, auth, proxy, identity } = workerData as RenewerData;
 const table = new LeaseTable(memory);
-const { connections, rotation, tokens, guard } = createConnectivity({
+const connectivity = createConnectivity({
   transport: new GrpcTransport(tls, proxy),
   endpoints: addresses,
   auth,
@@ -24,11 +24,10 @@ const { connections, rotation, tokens, guard } = createConnectivity({
   isPassive: true,
 });
 // This thread never learns the size of the cluster, and must not mistake a minority for an outage.
-rotation.memberCount = Infinity;
+connectivity.rotation.memberCount = Infinity;
 const keeper = new LeaseKeeper({
-  connections,
+  ...connectivity,
   identity,
-  tokens,
   logger: { warn: (text) => post({ kind: 'warning', text }) },
   clock: sharedClock,
   random: systemRandom,
@@ -61,9 +60,9 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
 
 parentPort?.on('message', (message: ToRenewer) => {
   if (message.kind === 'keep') return keep(message);
-  if (message.kind === 'cluster') return guard?.use(message.clusterId);
+  if (message.kind === 'cluster') return connectivity.guard?.use(message.clusterId);
   if (message.kind === 'fallbackMember') {
-    rotation.discovered = message.address === undefined ? [] : [message.address];
+    connectivity.rotation.discovered = message.address === undefined ? [] : [message.address];
     return;
   }
   const { kind, slot } = message;
