@@ -108,11 +108,10 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #logger: Logger;
   readonly #table = new LeaseTable();
   readonly #leases = new Map<number, WorkerLease>();
-  /** Reusable slots of the shared lease table. The renewer thread has confirmed that it no longer writes to them. */
-  readonly #freeSlots: number[] = [];
+  /** The slots of the shared lease table that are new, or to which the renewer thread has confirmed its last write. */
+  readonly #freeSlots = Array.from({ length: LEASES_MAX }, (_, slot) => slot);
   readonly #starting = createDeferred<void>();
   #hasStarted = false;
-  #slots = 0;
   #worker: Worker | undefined;
   #ticking: Timer | undefined;
 
@@ -141,7 +140,11 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   }
 
   keep({ sent, ...lasting }: GrantedLease, events: LeaseEvents): WorkerLease {
-    const slot = this.#takeSlot();
+    const slot = this.#freeSlots.pop();
+    if (slot === undefined) {
+      const detail = `a renewer keeps at most ${LEASES_MAX} leases`;
+      throw new QuorateError('TOO_MANY_WAITING', { detail, retryable: false });
+    }
     this.#tick();
     const granted = { ...lasting, sent: { now: sent.now + sharedClock.now() - this.#clock.now(), wall: sent.wall } };
     this.#table.write(slot, granted);
@@ -176,17 +179,6 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     const worker = this.#worker;
     this.#worker = undefined;
     void worker?.terminate();
-  }
-
-  #takeSlot(): number {
-    const free = this.#freeSlots.pop();
-    if (free !== undefined) return free;
-    if (this.#slots >= LEASES_MAX) {
-      const detail = `a renewer keeps at most ${LEASES_MAX} leases`;
-      throw new QuorateError('TOO_MANY_WAITING', { detail, retryable: false });
-    }
-    this.#slots += 1;
-    return this.#slots - 1;
   }
 
   #forget(lease: WorkerLease): void {
