@@ -1,17 +1,18 @@
 import { DeadlineWheel, type WheelEntry } from '../core/deadline-wheel.js';
-import type { Clock, Timer } from '../lib/clock.js';
+import type { Clock } from '../lib/clock.js';
+import { PatientTimer } from './failover/patient-timer.js';
 
 /** Enforces the deadlines of many calls with one timer. */
 export class Deadlines<Entry extends WheelEntry> {
   readonly #clock: Clock;
   readonly #onExpired: (entry: Entry) => void;
   readonly #wheel = new DeadlineWheel<Entry>();
-  #timer: Timer | undefined;
-  #armedFor = Infinity;
+  readonly #timer: PatientTimer;
 
   constructor(clock: Clock, onExpired: (entry: Entry) => void) {
     this.#clock = clock;
     this.#onExpired = onExpired;
+    this.#timer = new PatientTimer(clock, () => this.#expire());
   }
 
   add(entry: Entry): void {
@@ -25,8 +26,7 @@ export class Deadlines<Entry extends WheelEntry> {
 
   /** Cancels the timer, so that it does not keep the process alive. Call it only when no entry is left. */
   stop(): void {
-    this.#timer?.cancel();
-    this.#armedFor = Infinity;
+    this.#timer.stop();
   }
 
   /** Ends all entries now, whatever their deadlines. */
@@ -35,16 +35,12 @@ export class Deadlines<Entry extends WheelEntry> {
     for (const entry of this.#wheel.takeExpired(Infinity)) this.#onExpired(entry);
   }
 
-  /** Sets the timer to the earliest deadline, unless it already fires by then. */
+  /** Sets the timer to the earliest deadline, unless it already fires by then. A stall does not extend it. */
   #arm(): void {
-    if (this.#wheel.nextAt >= this.#armedFor) return;
-    this.#timer?.cancel();
-    this.#armedFor = this.#wheel.nextAt;
-    this.#timer = this.#clock.setTimer(() => this.#expire(), Math.max(0, this.#armedFor - this.#clock.now()));
+    if (this.#wheel.nextAt < this.#timer.dueAt) this.#timer.set(this.#wheel.nextAt, 0);
   }
 
   #expire(): void {
-    this.#armedFor = Infinity;
     for (const entry of this.#wheel.takeExpired(this.#clock.now())) this.#onExpired(entry);
     this.#arm();
   }
