@@ -6,26 +6,18 @@ export class PendingWrites implements Writes {
   /** Maps each pending write to its position in the order of submission. */
   readonly #pending = new Map<PendingCall, number>();
   readonly #waiting: { readonly last: number; readonly resolve: () => void }[] = [];
-  #begun = 0;
-  #unknownOutcomes = 0;
-
-  get begun(): number {
-    return this.#begun;
-  }
-
-  get unknownOutcomes(): number {
-    return this.#unknownOutcomes;
-  }
+  begun = 0;
+  unknownOutcomes = 0;
 
   settled(): Promise<void> | undefined {
     if (this.#pending.size === 0) return undefined;
-    return new Promise((resolve) => this.#waiting.push({ last: this.#begun, resolve }));
+    return new Promise((resolve) => this.#waiting.push({ last: this.begun, resolve }));
   }
 
   begin(call: PendingCall): void {
     if (!call.isWrite) return;
-    this.#begun += 1;
-    this.#pending.set(call, this.#begun);
+    this.begun += 1;
+    this.#pending.set(call, this.begun);
   }
 
   answered(call: PendingCall): void {
@@ -35,7 +27,7 @@ export class PendingWrites implements Writes {
   }
 
   rejected(call: PendingCall): void {
-    if (call.isWrite && call.outcome !== 'notApplied') this.#unknownOutcomes += 1;
+    if (call.isWrite && call.outcome !== 'notApplied') this.unknownOutcomes += 1;
     this.answered(call);
   }
 }

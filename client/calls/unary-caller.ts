@@ -118,16 +118,11 @@ export class UnaryCaller implements Caller {
       if (call.cancel !== cancel) return;
       call.cancel = undefined;
       if (!this.#calls.has(call)) return;
-      if (status.name === 'OK' && response !== undefined)
-        this.#answered(call, member, new ResponseReader(response, namespaceLength));
-      else this.#failed(call, member, status);
+      if (status.name !== 'OK' || response === undefined) return this.#failed(call, member, status);
+      this.#calls.delete(call);
+      if (this.#pending.resolve(call, new ResponseReader(response, namespaceLength))) rotation.answered(member);
     });
     call.cancel = cancel;
-  }
-
-  #answered(call: UnaryCall, member: string, reader: ResponseReader): void {
-    this.#calls.delete(call);
-    if (this.#pending.resolve(call, reader)) this.#options.rotation.answered(member);
   }
 
   #failed(call: UnaryCall, member: string, status: CallStatus): void {

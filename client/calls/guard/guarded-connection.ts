@@ -46,7 +46,7 @@ export class GuardedConnection implements Connection {
         cancel = undefined;
         if (response === undefined) return this.#checkStatus(status, (checked) => end(checked, undefined));
         const clusterId = clusterIdOfResponse(response);
-        if (clusterId === undefined || this.#accepts(clusterId)) end(status, response);
+        if (clusterId === undefined || this.#guard.accepts(this.#inner, clusterId)) end(status, response);
         // A discarded read has had no effect, so its retry does not use the retry budget.
         else end(this.#refusal(!READS.has(method)), undefined);
       });
@@ -91,7 +91,7 @@ export class GuardedConnection implements Connection {
       if (isFirst && !isHeartbeat(bytes)) identify(bytes);
       if (held !== undefined) return void held.push(() => onMessage(bytes));
       if (refusal !== undefined) return;
-      if (clusterId !== undefined && !this.#accepts(clusterId)) return refuse();
+      if (clusterId !== undefined && !this.#guard.accepts(this.#inner, clusterId)) return refuse();
       if (clusterId !== undefined && method === SESSION) guard.sessions.add(stream);
       handler.onMessage(bytes);
     };
@@ -109,10 +109,6 @@ export class GuardedConnection implements Connection {
 
   close(): void {
     this.#inner.close();
-  }
-
-  #accepts(clusterId: bigint): boolean {
-    return this.#guard.accepts(this.#inner, clusterId);
   }
 
   #verify(done: (result: Verification) => void, timeoutMs = Infinity): void {
