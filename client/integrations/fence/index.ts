@@ -14,3 +14,4 @@ export { createFeedCursors, postgresSink } from './postgres-sink.js';
 export { fencedRedis, type RedisCommand } from './redis.js';
 export type { RedisClient, RedisCluster, RedisSentinel } from './redis-client.js';
 export { createFences, fenced, type SqlPool } from './sql.js';
+export type { FencedTransactionOptions, IsolationLevel } from './sql-transaction.js';

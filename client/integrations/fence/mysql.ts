@@ -1,5 +1,5 @@
 /** Fencing for MySQL and MariaDB. The `mysql2/promise` driver is typed structurally and never imported. */
-import { type SqlTransaction, endedEarly } from './sql-transaction.js';
+import { type IsolationLevel, type SqlTransaction, endedEarly } from './sql-transaction.js';
 import { propertyOf } from '../../core/quorate-error.js';
 
 /** A connection checked out of a `mysql2/promise` pool. */
@@ -49,10 +49,12 @@ export async function createMysqlFences(pool: MysqlPool): Promise<void> {
 
 export class MysqlTransaction implements SqlTransaction {
   readonly #connection: MysqlConnection;
+  readonly #level: IsolationLevel | undefined;
   #hasAutocommit = true;
 
-  constructor(connection: MysqlConnection) {
+  constructor(connection: MysqlConnection, level: IsolationLevel | undefined) {
     this.#connection = connection;
+    this.#level = level;
   }
 
   /**
@@ -64,6 +66,8 @@ export class MysqlTransaction implements SqlTransaction {
       await this.#connection.query({ sql: 'SET @quorate_autocommit = @@autocommit, autocommit = 0' });
       this.#hasAutocommit = false;
     }
+    if (this.#level !== undefined)
+      await this.#connection.query({ sql: `SET TRANSACTION ISOLATION LEVEL ${this.#level}` });
     await this.#connection.query({ sql: 'START TRANSACTION' });
   }
 

@@ -1,6 +1,6 @@
 /** Fencing for PostgreSQL. The `pg` driver is typed structurally and never imported. */
 import { propertyOf, QuorateError } from '../../core/quorate-error.js';
-import { type SqlTransaction, endedEarly } from './sql-transaction.js';
+import { type IsolationLevel, type SqlTransaction, endedEarly } from './sql-transaction.js';
 
 /** A client checked out of a `pg` pool. */
 export interface PgConnection {
@@ -34,7 +34,7 @@ const CLAIM = `
   RETURNING token`;
 
 /** Sets a savepoint in the same round trip as BEGIN. If it is gone later, the callback ended the transaction early. */
-const BEGIN = 'BEGIN; SAVEPOINT quorate_fence';
+const SAVEPOINT = 'SAVEPOINT quorate_fence';
 const COMMIT = 'RELEASE SAVEPOINT quorate_fence; COMMIT';
 
 /** SQLSTATE in_failed_sql_transaction: an earlier statement failed, and the callback ignored the error. */
@@ -60,10 +60,12 @@ export async function createPgTables(pool: PgPool, ...others: readonly string[])
 
 export class PgTransaction implements SqlTransaction {
   readonly #connection: PgConnection;
+  readonly #level: IsolationLevel | undefined;
   #broken: Error | undefined;
 
-  constructor(connection: PgConnection) {
+  constructor(connection: PgConnection, level: IsolationLevel | undefined) {
     this.#connection = connection;
+    this.#level = level;
     // `pg` emits 'error' when an idle connection breaks. Without a listener, that would crash the process.
     connection.on('error', this.#onError);
   }
@@ -73,7 +75,8 @@ export class PgTransaction implements SqlTransaction {
   };
 
   async begin(): Promise<void> {
-    await this.#connection.query(BEGIN);
+    const begin = this.#level === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${this.#level}`;
+    await this.#connection.query(`${begin}; ${SAVEPOINT}`);
   }
 
   async claim(name: string, token: number): Promise<boolean> {

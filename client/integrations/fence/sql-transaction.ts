@@ -1,6 +1,28 @@
 /** The driver-independent transaction interface that `fenced` uses. */
-import type { QuorateError } from '../../core/quorate-error.js';
+import { inspect } from 'node:util';
+import { findUnknownOptions, rejectAll } from '../../core/option-names.js';
+import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
 import { outcomeUnknown } from './claim.js';
+
+const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'] as const;
+
+export type IsolationLevel = (typeof ISOLATION_LEVELS)[number];
+
+/** The options of `fenced`. */
+export interface FencedTransactionOptions {
+  /** The isolation level of this transaction only. Default: the level of the pooled connection. */
+  readonly isolationLevel?: IsolationLevel | undefined;
+}
+
+/** Validates the options. The result is a fixed SQL keyword, so a statement can safely include it. */
+export function isolationLevelOf(options: FencedTransactionOptions): IsolationLevel | undefined {
+  if (typeof options !== 'object' || options === null)
+    throw invalidArgument(`the options of fenced must be an object, not ${inspect(options)}`);
+  findUnknownOptions('fenced', options, { isolationLevel: true }, rejectAll);
+  const level = options.isolationLevel;
+  if (level === undefined || ISOLATION_LEVELS.includes(level)) return level;
+  throw invalidArgument(`isolationLevel must be one of '${ISOLATION_LEVELS.join("', '")}', not ${inspect(level)}`);
+}
 
 /** Call `begin`, `claim`, the user's callback, `assertOpen` and `commit` in this order, or `rollback` at any point. */
 export interface SqlTransaction {

@@ -7,7 +7,7 @@ import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import { lend } from './lent-connection.js';
 import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.js';
 import { createPgTables, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
-import type { SqlTransaction } from './sql-transaction.js';
+import { type FencedTransactionOptions, isolationLevelOf, type SqlTransaction } from './sql-transaction.js';
 
 /** The maximum number of retries for storing the fencing token after serialization conflicts. */
 const CONFLICTS_MAX = 1_000;
@@ -33,6 +33,7 @@ export async function createFences(pool: SqlPool): Promise<void> {
  * neither commit nor roll back. Call {@link createFences} once beforehand.
  *
  * Errors from `body` or from the database before the COMMIT are rethrown after a rollback. The call also rejects with:
+ * - INVALID_ARGUMENT for an unknown option or isolation level. Nothing was written.
  * - FENCED if the stored token is higher. Nothing was written.
  * - GRANT_LOST or LEASE_AT_RISK if the grant was not certainly held before the COMMIT. Nothing was written.
  * - ROLLED_BACK if the database refused the COMMIT. Nothing was written.
@@ -47,28 +48,32 @@ export function fenced<Pool extends PgPool, Result>(
   pool: Pool,
   claim: Claim,
   body: (tx: PgConnectionOf<Pool>) => Promise<Result>,
+  options?: FencedTransactionOptions,
 ): Promise<Result>;
 /** Runs `body` in a fenced transaction on a `mysql2/promise` pool, with the same rules and errors as for `pg`. */
 export function fenced<Tx extends MysqlConnection, Result>(
   pool: { getConnection(): Promise<Tx> },
   claim: Claim,
   body: (tx: Tx) => Promise<Result>,
+  options?: FencedTransactionOptions,
 ): Promise<Result>;
 export async function fenced<Result>(
   pool: SqlPool,
   claim: Claim,
   body: (tx: never) => Promise<Result>,
+  options: FencedTransactionOptions = {},
 ): Promise<Result> {
   assertPool(pool);
   assertClaim(claim);
+  const level = isolationLevelOf(options);
   claim.grant.assertHeld();
   // The casts are safe because each overload pairs a driver's pool with a callback for its connection type.
   if ('getConnection' in pool) {
     const connection = await pool.getConnection();
-    return run(new MysqlTransaction(connection), claim, () => lend(connection, (lent) => body(lent as never)));
+    return run(new MysqlTransaction(connection, level), claim, () => lend(connection, (lent) => body(lent as never)));
   }
   const connection = await pool.connect();
-  return run(new PgTransaction(connection), claim, () => lend(connection, (lent) => body(lent as never)));
+  return run(new PgTransaction(connection, level), claim, () => lend(connection, (lent) => body(lent as never)));
 }
 
 /** Rejects a single connection or a callback-style `mysql2` pool, which could fail later as an unhandled error. */

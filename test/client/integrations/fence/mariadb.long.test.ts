@@ -77,6 +77,21 @@ describe.skipIf(!requireDatabase('mariadb'))('a MySQL transaction guarded by a f
     expect(await register.readUnclaimed()).toBe(8);
   });
 
+  it('applies an isolationLevel to one transaction', async () => {
+    const small = open({ connectionLimit: 1 });
+    const { name } = await openRegister(pool);
+    const seesOtherCommits = async (tx: PoolConnection): Promise<boolean> => {
+      const read = async (): Promise<unknown> =>
+        (await tx.query<RowDataPacket[]>('SELECT value FROM registers WHERE name = ?', [name]))[0][0]?.['value'];
+      const before = await read();
+      await pool.query('UPDATE registers SET value = value + 1 WHERE name = ?', [name]);
+      return (await read()) !== before;
+    };
+    const claim = { name, grant: unheld(1) };
+    expect(await fenced(small, claim, seesOtherCommits, { isolationLevel: 'read committed' })).toBe(true);
+    expect(await fenced(small, claim, seesOtherCommits)).toBe(false);
+  });
+
   it('updates the token row even for an equal token, so that multi-primary clusters detect conflicts', async () => {
     const { name } = await openRegister(pool);
     // Replication sends only changed rows, both to replicas and to other cluster nodes.

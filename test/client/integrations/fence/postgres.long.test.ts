@@ -2,7 +2,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Connection, Pool, PoolConfig, Submittable } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createFeedCursors, createFences, fenced, postgresSink } from '../../../../client/integrations/fence/index.js';
+import {
+  createFeedCursors,
+  createFences,
+  fenced,
+  type FencedTransactionOptions,
+  postgresSink,
+} from '../../../../client/integrations/fence/index.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import { connect, del, type FeedSink, put, QuorateError } from '../../../../client/index.js';
 import { startServer } from '../../../../server/index.js';
@@ -62,6 +68,43 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
       await Promise.all(Array.from({ length: 8 }, () => register.increment(1, () => delay(5))));
       expect(await register.readUnclaimed()).toBe(8);
     });
+  });
+
+  it.each(['read committed', 'repeatable read', 'serializable'] as const)(
+    'applies the isolationLevel %s to one transaction, also after a retried claim',
+    async (isolationLevel) => {
+      const small = open({ max: 3, options: '-c default_transaction_isolation=read\\ uncommitted' });
+      const level = (options?: FencedTransactionOptions): Promise<unknown> =>
+        fenced(
+          small,
+          { name: 'level', grant: unheld(1) },
+          async (tx) => (await tx.query('SHOW transaction_isolation')).rows[0].transaction_isolation,
+          options,
+        );
+      const levels = await Promise.all(Array.from({ length: 12 }, () => level({ isolationLevel })));
+      expect(new Set(levels)).toEqual(new Set([isolationLevel]));
+      expect(await level()).toBe('read uncommitted');
+    },
+  );
+
+  it('cannot change its isolationLevel in the callback', async () => {
+    const late = fenced(pool, { name: 'level', grant: unheld(1) }, (tx) =>
+      tx.query('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE'),
+    );
+    await expect(late).rejects.toMatchObject({ code: '25001' });
+  });
+
+  it.each([
+    [{ isolationLevel: 'serializable; SELECT 1' }, 'serializable; SELECT 1'],
+    [{ isolationLevel: 4n }, '4n'],
+    [{ isolation: 'serializable' }, 'has no option'],
+    ['snapshot', 'snapshot'],
+    [null, 'null'],
+  ])('rejects %o as an isolationLevel option before it connects', async (options, named) => {
+    const unused = open();
+    const refused = fenced(unused, { name: 'level', grant: unheld(1) }, async () => undefined, options as never);
+    await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(named) });
+    expect(unused.totalCount).toBe(0);
   });
 
   it('accepts an equal or higher token, and rejects a lower one without writing', async () => {
