@@ -1,5 +1,5 @@
 /** Adapts the `ioredis` and `redis` clients, which are typed structurally and never imported. */
-import { invalidArgument } from '../../core/quorate-error.js';
+import { invalidArgument, propertyOf } from '../../core/quorate-error.js';
 
 /** A client or cluster of `ioredis` (`call`), or a client or pool of `redis` (`sendCommand`). */
 export type RedisClient =
@@ -19,11 +19,20 @@ export interface RedisSentinel {
 /** The maximum number of arguments in one `ioredis` call. They are spread onto V8's stack, which holds few more. */
 const CALL_WORDS_MAX = 100_000;
 
+/**
+ * Returns the `keyPrefix` of a `redis` client, which its `sendCommand` does not apply. Pools and sentinels have no public
+ * accessor for the option. Returns undefined for `ioredis`, whose `call` applies the prefix.
+ */
+export function unappliedPrefix(redis: RedisClient | RedisCluster | RedisSentinel): Buffer | undefined {
+  const prefix = propertyOf(redis, '_keyPrefix');
+  return (typeof prefix === 'string' || Buffer.isBuffer(prefix)) && prefix.length > 0 ? Buffer.from(prefix) : undefined;
+}
+
 /** Runs a Lua script with EVAL. On a cluster, it runs on the node that owns the first key. */
 export async function evaluate(
   redis: RedisClient | RedisCluster | RedisSentinel,
   script: string,
-  keys: readonly [string, ...(string | Buffer)[]],
+  keys: readonly (string | Buffer)[],
   args: readonly (string | Buffer)[],
 ): Promise<unknown> {
   const words = [script, String(keys.length), ...keys, ...args];
@@ -36,16 +45,15 @@ export async function evaluate(
     return redis.call('eval', ...words);
   }
   const command = ['EVAL', ...words];
-  if (isCluster(redis)) return redis.sendCommand(keys[0], false, command);
+  // The driver also routes by a Buffer. The released type `RedisCluster` cannot require that of its implementations.
+  if (isCluster(redis)) return redis.sendCommand(keys[0] as string, false, command);
   if (isSentinel(redis)) return redis.sendCommand(false, command);
   return redis.sendCommand(command);
 }
 
 /** Detects a cluster client of `redis`. Plain, cluster and sentinel clients differ in the arity of `sendCommand`. */
-function isCluster(
-  redis: Exclude<RedisClient, { call: unknown }> | RedisCluster | RedisSentinel,
-): redis is RedisCluster {
-  return redis.sendCommand.length === 4;
+export function isCluster(redis: RedisClient | RedisCluster | RedisSentinel): redis is RedisCluster {
+  return !('call' in redis) && redis.sendCommand.length === 4;
 }
 
 function isSentinel(redis: Exclude<RedisClient, { call: unknown }> | RedisSentinel): redis is RedisSentinel {

@@ -1,7 +1,14 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
 import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
-import { evaluate, type RedisClient, type RedisCluster, type RedisSentinel } from './redis-client.js';
+import {
+  evaluate,
+  isCluster,
+  type RedisClient,
+  type RedisCluster,
+  type RedisSentinel,
+  unappliedPrefix,
+} from './redis-client.js';
 
 /** A Redis command in redis-cli order: the command name, its key, and the remaining arguments. */
 export type RedisCommand = readonly [command: string, key: string, ...args: (string | Buffer)[]];
@@ -41,8 +48,25 @@ end)
 return replies`;
 
 /**
+ * Checks and raises the mark that releases up to 0.5.0 store without the `keyPrefix` of `redis`. The script never creates
+ * that mark, which all prefixes would share. The key is in ARGV, because an ACL that denies a key in KEYS rejects the
+ * whole script. A denied key or another data type counts as no mark, but a key that resharding may have moved is an error.
+ */
+const UNPREFIXED_MARK = `
+if not redis.acl_check_cmd or redis.acl_check_cmd('GET', ARGV[2]) then
+  local mark = redis.pcall('GET', ARGV[2])
+  if type(mark) == 'table' and mark.err:find('cluster') then return mark end
+  if tonumber(mark) then
+    if tonumber(mark) > tonumber(ARGV[1]) then return { 0 } end
+    redis.pcall('SET', ARGV[2], ARGV[1])
+  end
+end`;
+
+const HASH_TAG = /^[^{]*\{[^}]+\}/;
+
+/**
  * Atomically stores the claim's token at `fence:NAME`, runs the commands, and returns their replies. Use it for reads
- * too: once it returns, no older holder can change what was read.
+ * too: once it returns, no older holder can change what was read. The client's `keyPrefix` applies to all these keys.
  *
  * No command ran if it rejects with FENCED (the stored token is higher), GRANT_LOST, LEASE_AT_RISK or INVALID_ARGUMENT.
  * Other failures are OUTCOME_UNKNOWN, because Redis does not roll back the commands before a failed one. On Redis
@@ -61,12 +85,28 @@ export async function fencedRedis(
   assertClaim(claim);
   for (const command of commands) assertCommand(command);
   const mark = `fence:${claim.name}`;
-  const keys: [string, ...(string | Buffer)[]] = [mark, ...commands.map(([command, key]) => argumentOf(command, key))];
+  const keys = [mark, ...commands.map(([command, key]) => argumentOf(command, key))];
   const words = commands.flatMap(([command, , ...rest]) => {
     return [String(1 + rest.length), command, ...rest.map((word) => argumentOf(command, word))];
   });
   claim.grant.assertHeld();
-  const reply = await evaluate(redis, SCRIPT, keys, [String(claim.grant.token), mark, ...words]).catch(failed);
+  const header = [String(claim.grant.token), mark];
+  const run = async (script: string, scriptKeys: readonly (string | Buffer)[]): Promise<readonly unknown[]> =>
+    repliesOf(claim, await evaluate(redis, script, scriptKeys, [...header, ...words]).catch(failed));
+  const prefix = unappliedPrefix(redis);
+  if (prefix === undefined) return run(SCRIPT, keys);
+  const prefixed = keys.map((key) => Buffer.concat([prefix, Buffer.from(key)]));
+  const marksShareSlot = !isCluster(redis) || (HASH_TAG.test(mark) && !prefix.includes('{'));
+  if (marksShareSlot) return run(UNPREFIXED_MARK + SCRIPT, prefixed);
+  await evaluate(redis, `${UNPREFIXED_MARK} return { 1 }`, [mark], header).then(
+    (reply) => repliesOf(claim, reply),
+    (error: unknown) => messageOf(error).startsWith('NOPERM') || failed(error),
+  );
+  return run(SCRIPT, prefixed);
+}
+
+/** Returns the commands' replies from a script's reply, or throws if the script refused to run them. */
+function repliesOf(claim: Claim, reply: unknown): readonly unknown[] {
   if (!Array.isArray(reply))
     throw outcomeUnknown('the Redis client returned no reply: use a client that returns promises');
   const [verdict, ...replies]: readonly unknown[] = reply;

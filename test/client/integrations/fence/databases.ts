@@ -19,7 +19,7 @@ const run = promisify(execFile);
 const readyTimeoutMs = 60_000;
 const postgresFolder = '/usr/lib/postgresql';
 
-export type Database = 'mariadb' | 'postgres' | 'redis' | 'redis cluster';
+export type Database = 'mariadb' | 'postgres' | 'redis' | 'redis cluster' | 'redis sentinel';
 
 interface Command {
   readonly command: string;
@@ -94,6 +94,18 @@ const recipes: Readonly<Record<Database, Recipe>> = {
     start: (folder, port) => ({
       command: join(programFolder('redis-server'), 'redis-server'),
       args: ['--port', String(port), '--bind', '127.0.0.1', '--dir', folder, '--save', '', '--appendonly', 'no'],
+    }),
+    stopSignal: 'SIGTERM',
+    isReady: (port) => isOpen(port),
+  },
+  // The sentinel monitors no server until a test sends SENTINEL MONITOR.
+  'redis sentinel': {
+    package: 'redis-server',
+    program: 'redis-server',
+    prepare: (folder) => writeFile(join(folder, 'sentinel.conf'), ''),
+    start: (folder, port) => ({
+      command: join(programFolder('redis-server'), 'redis-server'),
+      args: [join(folder, 'sentinel.conf'), '--sentinel', '--port', String(port), '--bind', '127.0.0.1'],
     }),
     stopSignal: 'SIGTERM',
     isReady: (port) => isOpen(port),
