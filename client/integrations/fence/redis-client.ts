@@ -41,6 +41,10 @@ export async function evaluate(
       const detail = `fenced commands may have at most ${CALL_WORDS_MAX} arguments in total, but these have ${words.length}`;
       throw invalidArgument(`${detail}: use several calls`);
     }
+    // Auto-pipelining in ioredis 5.8 picks a cluster node by the string form of the first argument, which it assumes is a
+    // key. This Buffer is sent as the script, but converts to the key. Bypassing the pipeline would reorder commands.
+    if (propertyOf(redis, 'isCluster') === true)
+      words[0] = Object.assign(Buffer.from(script), { [Symbol.toPrimitive]: () => String(keys[0]) });
     // Lower case, because ioredis before 5.9 finds a command's keys only by the lower-case name.
     return redis.call('eval', ...words);
   }

@@ -136,7 +136,7 @@ function argumentOf(command: string, word: unknown): string | Buffer {
 function failed(cause: unknown): never {
   if (isQuorateError(cause)) throw cause;
   const detail = messageOf(cause);
-  // Redis Cluster returns CROSSSLOT before it runs the script, so nothing was written.
-  if (!detail.startsWith('CROSSSLOT')) throw outcomeUnknown(detail, { cause });
+  // Redis Cluster and the pipelines of ioredis check the slots before the script runs, so nothing was written.
+  if (!/^(CROSSSLOT|All the keys in a pipeline command)/.test(detail)) throw outcomeUnknown(detail, { cause });
   throw invalidArgument('on a Redis Cluster the fence and all keys need one hash tag, as in {order-17}', { cause });
 }

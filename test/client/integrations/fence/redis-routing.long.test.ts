@@ -1,6 +1,7 @@
 /** Tests which keys and cluster nodes `fencedRedis` uses, with the driver options that affect them. */
 import { createClient, createClientPool, createCluster, createSentinel } from '@redis/client';
-import { Redis } from 'ioredis';
+import { Cluster, Redis } from 'ioredis';
+import { Cluster as OldCluster } from 'ioredis-5.8';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Claim, fencedRedis } from '../../../../client/integrations/fence/index.js';
 import { requireDatabase, useDatabase } from './databases.js';
@@ -154,5 +155,34 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis()', () => {
     await low.call('MIGRATE', host, shards[1](), 'fence:{n}', 0, 60_000);
     await expect(fencedRedis(redis, claim(1), [['SET', '{n}k', 'stale']])).rejects.toThrow('non local key');
     expect(await low.get('app:{n}k')).toBe('kept');
+  });
+
+  describe.each([
+    { release: '5.8', Client: OldCluster as unknown as typeof Cluster },
+    { release: '6', Client: Cluster },
+  ])('on a cluster with the auto-pipelining of ioredis $release', ({ Client }) => {
+    const open = async (keyPrefix = ''): Promise<Cluster> => {
+      const redis = new Client([socket(shards[0])], { enableAutoPipelining: true, keyPrefix, lazyConnect: true });
+      onTestFinished(() => redis.disconnect());
+      await redis.connect();
+      return redis;
+    };
+
+    it.each(['', 'app:', '{a}:'])(
+      'runs in order with other commands on each node, with the keyPrefix "%s"',
+      async (keyPrefix) => {
+        const redis = await open(keyPrefix);
+        const calls = ['{n}', '{a}'].flatMap((key) => [
+          redis.incr(key),
+          fencedRedis(redis, claim(1, key), [['INCR', key]]),
+          redis.incr(key),
+        ]);
+        expect(await Promise.all(calls)).toEqual([1, [2], 3, 1, [2], 3]);
+      },
+    );
+
+    it('rejects keys with different hash tags', async () => {
+      await expect(fencedRedis(await open(), claim(1), [['INCR', '{a}']])).rejects.toMatchObject(invalid);
+    });
   });
 });
