@@ -46,7 +46,10 @@ export class RenewalStreams {
 
   /** The streams to which leases are bound. */
   get current(): readonly RenewalStream[] {
-    return [this.#main.current, this.#spare.current].filter((stream) => stream !== undefined);
+    const [main, spare] = [this.#main.current, this.#spare.current];
+    // The leader ignores the disconnect of a pair unless both streams have carried the newest renewal.
+    const isSpareBehind = main?.link.state === 'serving' && spare?.link.state === 'overdue';
+    return [main, isSpareBehind ? undefined : spare].filter((stream) => stream !== undefined);
   }
 
   start(): void {
