@@ -17,6 +17,7 @@ import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
 import { Latch } from './recipes/locks/latch.js';
 import { Mirror, type MirrorOptions } from './recipes/data/mirror.js';
 import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/once.js';
+import { OnceResults } from './recipes/data/once-results.js';
 import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/data/rate-limiter.js';
 import { Reservations } from './recipes/data/reservations.js';
 import { transact, type Transaction } from './recipes/data/transact.js';
@@ -28,6 +29,7 @@ import type { GrantKind } from './recipes/locks/grant-trace.js';
 import { checkStringName } from './recipes/runtime/arguments.js';
 import { Closing, closeTimeoutOf } from './recipes/runtime/closing.js';
 import { RunningTasks } from './recipes/runtime/running-tasks.js';
+import { innerTimeoutMs } from './recipes/runtime/retry.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
 import { Mutex, type MutexOptions } from './recipes/locks/mutex.js';
 import { RwLock } from './recipes/locks/rw-lock.js';
@@ -130,6 +132,7 @@ export class Client implements AsyncDisposable {
   readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
   readonly #permits: Reservations<Permits>;
+  readonly #onceResults: OnceResults;
   readonly #tasks = new RunningTasks();
   readonly #watches: OpenWatches;
   readonly #watchLoop: OpenWatch = (range, options) => this.watch(range, options);
@@ -146,7 +149,7 @@ export class Client implements AsyncDisposable {
     this.#txnDeps = kvDeps;
     this.kv = new Kv(kvDeps);
     this.lease = new Leases(deps);
-    this.#pool = new LeasePool(this.lease, deps, deps.timeoutMs);
+    this.#pool = new LeasePool(this.lease, deps, innerTimeoutMs(deps));
     this.#grants = {
       ...deps,
       pool: this.#pool,
@@ -169,6 +172,7 @@ export class Client implements AsyncDisposable {
       tasks: this.#tasks,
       endLoop,
     };
+    this.#onceResults = new OnceResults(this.#recipeDeps);
     this.#idBlocks = new Reservations(deps.clock);
     this.#permits = new Reservations(deps.clock);
     const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
@@ -176,7 +180,7 @@ export class Client implements AsyncDisposable {
     this.#watches = new OpenWatches({
       endLoop,
       open: deps.openWatch,
-      read: (range, options) => this.kv.list(range, options),
+      read: (range, options) => this.kv.list(range, { timeout: innerTimeoutMs(deps), ...options }),
       pause: (failures, signal) => pause(deps.clock, backoffMs(failures, deps.random), signal),
     });
   }
@@ -303,7 +307,7 @@ export class Client implements AsyncDisposable {
     const refusal = admission.refusal(options);
     if (refusal !== undefined) return refusal;
     const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
-    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex, admission }, run, options);
+    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex, admission, onceResults: this.#onceResults }, run, options);
   }
 
   /**

@@ -118,8 +118,8 @@ const PAGE_SIZE = 1_000;
 const PAGED_KEYS_MAX = 10_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
-/** Marks `change` callbacks. An `update` inside one skips the per-key queue, where it could deadlock. */
-const changing = new CallContext<Update>();
+/** @internal Marks the callbacks that run in their turn. An `update` inside one skips the per-key queue, where it could deadlock. */
+export const changing: CallContext<unknown> = new CallContext();
 
 interface KvDeps extends TxnDeps {
   readonly clock: Clock;
@@ -357,9 +357,13 @@ export class Kv {
         await pauseAfterConflict(this.#deps, count, left());
       }
     };
-    return changing.active.length > 0
-      ? attempts()
-      : this.#updates.run(bufferFrom(key).toString('latin1'), attempts, { signal, timeout });
+    return this.inTurn(key, attempts, { signal, timeout });
+  }
+
+  /** @internal Runs `attempts` after this client's earlier updates of `key`, with which they would only conflict. */
+  inTurn<Result>(key: Bytes, attempts: () => Promise<Result>, options: CallOptions): Promise<Result> {
+    if (changing.active.length > 0) return attempts();
+    return this.#updates.run(bufferFrom(key).toString('latin1'), attempts, options);
   }
 
   /** Runs one read-modify-write cycle. Returns undefined if another client wrote the key in between. */

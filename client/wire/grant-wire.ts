@@ -68,6 +68,8 @@ export interface AcquireResponse {
   readonly entries?: readonly KeyValue[] | undefined;
   /** Set if the member has subscribed the stream. */
   readonly notice?: PendingNotice | undefined;
+  /** Whether the request waits in a long queue. */
+  readonly crowded?: boolean | undefined;
 }
 
 /** Requests a lock. `subscribe` is called if the request waits and the member will send a notice of its grant. */
@@ -95,10 +97,10 @@ export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNot
     isWrite: true,
     body: encoded(GrantAcquireRequest, message),
     decode(reader) {
-      const { place, token, slots, change, holder, subscribed, values } = readResponse(GrantAcquireResponse, reader);
+      const { place, token, slots, change, holder, subscribed, values, crowded } = readResponse(GrantAcquireResponse, reader);
       const notice = subscribed === true ? subscribe?.() : undefined;
       const entries = values && readEntries(values, reader);
-      return { place: Number(place), token: Number(token), slots, change: Number(change), holder, notice, entries };
+      return { place: Number(place), token: Number(token), slots, change: Number(change), holder, notice, entries, crowded };
     },
   };
 }
@@ -167,11 +169,11 @@ function stateOf({ token, slots, change, wanted, holder }: GrantAwaitResponse, n
 }
 
 /** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */
-export function grantRelease(attempt: string, to = ''): Request<boolean> {
+export function grantRelease(attempt: string, to = '', ifSurplus?: true): Request<boolean> {
   return {
     kind: 'grantRelease',
     isWrite: true,
-    body: encoded(GrantReleaseRequest, { attempt, to }),
+    body: encoded(GrantReleaseRequest, { attempt, to, ifSurplus }),
     decode: (reader) => readResponse(GrantReleaseResponse, reader).released,
   };
 }

@@ -22,6 +22,7 @@ import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
 import { type AwaitRequest, GrantSubscriptions, hasHappened, isFresh, isWanted } from './grant-subscriptions.js';
+import { isCrowded, Withdrawals } from './withdrawals.js';
 import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type MemberDeps, Requests, unwrapResult } from './requests.js';
@@ -105,6 +106,7 @@ export class NodeGrantMember {
   readonly #clock: Clock;
   readonly #requests: Requests;
   readonly #subscriptions: GrantSubscriptions;
+  readonly #withdrawals = new Withdrawals();
 
   constructor({ node, clock, clusterId }: MemberDeps) {
     this.#node = node;
@@ -191,6 +193,16 @@ export class NodeGrantMember {
     const kvs = keys.flatMap((key) => machine.live(key) ?? []);
     const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
     return bytes > GRANT_VALUES_BYTES_MAX ? undefined : { header: this.header(), kvs, more: false, count: kvs.length };
+  }
+
+  /** Returns whether the acquire request `attempt` is in a long queue. Reads local state. */
+  isCrowded(attempt: string): boolean {
+    return isCrowded(this.#node.machine.grants, attempt);
+  }
+
+  /** Decides whether the acquire request `attempt` stays, although its client has offered to withdraw it. */
+  keeps(attempt: string): boolean {
+    return this.#withdrawals.keeps(this.#node.machine.grants, attempt);
   }
 
   /** Returns the number of locks in the acquire request `attempt`, or 0. Reads local state. */

@@ -1,5 +1,9 @@
 /** Distributes reads that any member can serve across all members, round-robin. */
+import { INT32_MAX } from '../../core/numbers.js';
+import { serializableFreshness } from '../../wire/client-frames.js';
 import type { Request } from '../../wire/request.js';
+import { ResponseReader } from '../../wire/response-reader.js';
+import type { LinkOwner } from '../failover/failover.js';
 import type { PendingCall } from '../pending-call.js';
 import { ReadStream, type ReadStreamOptions } from './read-stream.js';
 
@@ -8,6 +12,7 @@ export class ReadBalancer {
   readonly #members: readonly string[];
   /** The stream of each member that has had its turn, by the index in `#members`. */
   readonly #streams: (ReadStream | undefined)[] = [];
+  readonly #hedged = new WeakSet<PendingCall>();
   #index = 0;
 
   constructor(options: ReadStreamOptions) {
@@ -24,6 +29,26 @@ export class ReadBalancer {
     const member = this.#members[this.#index] as string;
     if (member === main) return false;
     return (this.#streams[this.#index] ??= new ReadStream(member, this.#options)).take(call);
+  }
+
+  /**
+   * Also sends serializable reads as unary calls to a member that reports that it has no leader. Such a member cannot resume
+   * the session, and on an open stream, the waiting writes may fill the window.
+   */
+  hedge(streams: readonly LinkOwner[], pending: () => readonly PendingCall[]): void {
+    const { connections, tokens, clock, namespaceLength } = this.#options;
+    const link = streams.find((one) => one.link.state === 'leaderless')?.link;
+    if (link === undefined) return;
+    for (const call of pending()) {
+      if (call.freshness !== serializableFreshness || this.#hedged.has(call)) continue;
+      this.#hedged.add(call);
+      const options = { timeoutMs: Math.min(call.deadlineAt - clock.now(), INT32_MAX), metadata: tokens.metadata() };
+      connections.guarded(link.connection).unary('/etcdserverpb.KV/Range', call.body, options, (_, response) => {
+        if (response === undefined || call.place === 'over') return;
+        call.giveUp();
+        this.#options.onResponse(call, new ResponseReader(response, namespaceLength));
+      });
+    }
   }
 
   /** Closes the extra streams that spread reads across members, because their client session has ended. */

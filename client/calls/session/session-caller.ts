@@ -115,6 +115,7 @@ export class SessionCaller implements Caller {
       },
       onEnd: ({ link }, end, wasCurrent) => this.#onEnd(link, end, wasCurrent),
       onChange: () => {
+        this.#readBalancer.hedge(this.#failover.all, () => this.#ledger.pendingEntries());
         const [only, other] = this.#failover.all;
         if (only?.link.state === 'serving' && only.link.isReady && other === undefined)
           options.rotation.select(only.link.member);
@@ -181,6 +182,7 @@ export class SessionCaller implements Caller {
   #submit(call: PendingCall): void {
     call.giveUp = () => this.#ledger.giveUp(call, this.state === 'connected' && !this.#pending.isClosing);
     this.#ledger.submit(call);
+    if (!call.isWrite) this.#readBalancer.hedge(this.#failover.all, () => [call]);
     this.#flushSoon();
   }
 

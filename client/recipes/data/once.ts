@@ -15,6 +15,7 @@ import {
 } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
+import { WHILE_CROWDED } from '../locks/crowded-wait.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
@@ -25,6 +26,7 @@ import { throwWithTimeoutReason } from '../locks/timeout-reason.js';
 import type { Mutex } from '../locks/mutex.js';
 import { type RunDeps, runUnder } from '../locks/run-under.js';
 import { findLossInJson, jsonOrUndefined } from './once-codec.js';
+import type { OnceResults } from './once-results.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
 export interface OnceOptions<Result, Output = Result> extends CallOptions {
@@ -52,9 +54,16 @@ const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
   ...CALL_OPTIONS,
 };
 
+interface OnceCall {
+  readonly key: string;
+  readonly mutex: Mutex;
+  readonly admission: Admission;
+  readonly onceResults: OnceResults;
+}
+
 export async function runOnce<Result>(
   deps: RecipeDeps & RunDeps,
-  { key, mutex, admission }: { readonly key: string; readonly mutex: Mutex; readonly admission: Admission },
+  { key, mutex, admission, onceResults }: OnceCall,
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
 ): Promise<Result> {
@@ -106,6 +115,7 @@ export async function runOnce<Result>(
       timeout: Math.max(1, left().timeout ?? Infinity),
       read: [key],
       [ADMITTED]: leave,
+      [WHILE_CROWDED]: onceResults.unlessStored(key, (value) => (stored = value)),
       ...(signal && { signal }),
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),

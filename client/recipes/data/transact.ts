@@ -1,6 +1,7 @@
 /** Optimistic transactions: reads come from one revision, and the commit checks that none of the read keys changed. */
+import { changing } from '../../api/kv.js';
 import { checkBytes, checkKey } from '../../api/requests.js';
-import { cmp, del, type Op, put, type PutOptions, type Ownership } from '../../api/txn.js';
+import { cmp, del, Op, put, type PutOptions, type Ownership } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { pauseAfterConflict, type TimeLeft, timeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
@@ -11,9 +12,12 @@ import { runCallback } from '../../calls/timeout-errors.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { KeyValue } from '../../wire/key-value.js';
+import type { RangeResult } from '../../wire/kv-responses.js';
 
 /** The most keys that one attempt may read, and write. No member accepts more, and `--max-txn-ops` is usually lower. */
 const KEYS_MAX = 65_536;
+/** With up to this many reads, a failed commit reports which key has changed. */
+const PROBES_MAX = 16;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
 
@@ -30,6 +34,8 @@ export class Transaction {
   #isOver = false;
   /** @internal Whether a read failed because the snapshot was compacted while the function ran. */
   isCompacted = false;
+  /** @internal The first key that has made the commit fail. */
+  conflict: Buffer | undefined;
 
   /** @internal */
   constructor(deps: RecipeDeps, left: TimeLeft) {
@@ -87,21 +93,22 @@ export class Transaction {
 
   /** @internal Returns false if another client changed a key that this attempt read. */
   async commit(): Promise<boolean> {
-    const unchanged = await Promise.all(
-      [...this.#reads].map(async ([id, read]) =>
-        cmp(Buffer.from(id, 'latin1')).modRevision.equals((await read)?.modRevision ?? NO_REVISION),
-      ),
+    const reads = await Promise.all(
+      [...this.#reads].map(async ([id, read]) => ({ key: Buffer.from(id, 'latin1'), at: (await read)?.modRevision })),
     );
     const txn = this.#deps.txn().require(...this.#required);
     // Reads from one revision are consistent without comparisons.
     if (this.#writes.size === 0) return this.#required.size === 0 || (await txn.commit(this.#left())).ok;
     const ops = [...this.#writes.values()].map(({ op }) => op);
-    return (
-      await txn
-        .if(...unchanged)
-        .then(...ops)
-        .commit(this.#left())
-    ).ok;
+    const unchanged = reads.map(({ key, at = NO_REVISION }) => cmp(key).modRevision.equals(at));
+    const probes = reads.length > 1 && reads.length <= PROBES_MAX ? reads.map(({ key }) => probe(key)) : [];
+    const { ok, results } = await txn
+      .if(...unchanged)
+      .then(...ops)
+      .else(...probes)
+      .commit(this.#left());
+    if (!ok) this.conflict = (reads.find(({ at }, index) => results[index]?.entries[0]?.modRevision !== at) ?? reads[0])?.key;
+    return ok;
   }
 
   async #read(key: Bytes): Promise<KeyValue | null> {
@@ -143,17 +150,26 @@ export async function transact<Result>(
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const { signal, timeout = deps.timeoutMs } = options;
   const left = timeLeft(deps.clock, { signal, timeout }, 1);
-  for (let attempts = 1; ; attempts += 1) {
-    const transaction = new Transaction(deps, left);
-    try {
-      const running = runCallback(() => run(transaction));
-      const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(() =>
-        transaction.end(),
-      );
-      if (await transaction.commit()) return result;
-    } catch (error) {
-      if (!transaction.isCompacted) throw error;
+  const repeat = async (body: typeof run): Promise<Result> => {
+    for (let attempts = 1; ; attempts += 1) {
+      const transaction = new Transaction(deps, left);
+      try {
+        const running = runCallback(() => body(transaction));
+        const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(() =>
+          transaction.end(),
+        );
+        if (await transaction.commit()) return result;
+      } catch (error) {
+        if (!transaction.isCompacted) throw error;
+      }
+      await pauseAfterConflict(deps, attempts, left());
+      if (body === run && transaction.conflict !== undefined)
+        return deps.kv.inTurn(transaction.conflict, () => repeat((own) => changing.run(own, () => run(own))), left());
     }
-    await pauseAfterConflict(deps, attempts, left());
-  }
+  };
+  return repeat(run);
+}
+
+function probe(key: Buffer): Op<RangeResult> {
+  return new Op({ kind: 'getRange', range: key, options: { keysOnly: true } });
 }

@@ -5,7 +5,7 @@
  */
 import type { Lease } from '../../api/lease.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
-import type { ClientState } from '../../calls/caller.js';
+import type { CallOptions, ClientState } from '../../calls/caller.js';
 import { isDropError } from '../../calls/dropped-calls.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import type { LeaseId } from '../../core/ids.js';
@@ -16,11 +16,12 @@ import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
-import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
+import { grantAcquire, type AcquireResponse, type AcquireFields, type AwaitResponse } from '../../wire/grant-wire.js';
 import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
 import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
+import { waitInCrowd, WHILE_CROWDED, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
@@ -186,7 +187,7 @@ async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>)
 interface AcquireCall {
   readonly spec: GrantSpec;
   readonly mayWait: boolean;
-  readonly options: AcquireOptions;
+  readonly options: AcquireOptions & { readonly [WHILE_CROWDED]?: WhileCrowded };
   readonly keys: readonly Buffer[];
   /** Aborts with the `signal` option, and when `client.close` ends the call. */
   readonly signal: AbortSignal;
@@ -326,8 +327,9 @@ async function queued(
   hasTurn = true;
   lease.assertAlive();
   const request = acquireRequest(deps, attempt, lease.id);
+  const sentAt = clock.now();
   // The retry of a dropped request would follow later requests. A longer call has only lost one of its attempts.
-  let endsIfDropped = deadlineAt - clock.now() <= ATTEMPT_MS;
+  let endsIfDropped = deadlineAt - sentAt <= ATTEMPT_MS;
   const retryIf = (error: QuorateError): boolean => {
     attempt.mayExist ||= error.outcome !== 'notApplied';
     endsIfDropped &&= error.outcome === 'notApplied';
@@ -346,11 +348,17 @@ async function queued(
   const [name] = spec.names;
   if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
   tracer?.waitsFor(place.holder);
-  const response = await awaitEvent(
-    deps,
-    { attempt: id, name, change: place.change, until: 'granted', read: storedKeys(deps, attempt) },
-    { signal, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
-  ).catch((error: unknown) => {
+  const fields = { attempt: id, name, change: place.change, until: 'granted', read: storedKeys(deps, attempt) } as const;
+  const wait = (options: CallOptions): Promise<AwaitResponse | undefined> =>
+    awaitEvent(deps, fields, { notice: place.notice, tracer, ...options });
+  const onWithdrawn = (): void => void (attempt.mayExist = false);
+  const inCrowd = (own: AbortSignal): Promise<AwaitResponse | undefined> =>
+    waitInCrowd(deps, { id, name, sentAt, deadlineAt, signal: own, onWithdrawn }, wait);
+  const waiting =
+    place.crowded === true
+      ? (attempt.options[WHILE_CROWDED]?.(signal, inCrowd) ?? inCrowd(signal))
+      : wait({ signal, timeout: deadlineAt - clock.now() });
+  const response = await waiting.catch((error: unknown) => {
     throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state(), spec.names) : error;
   });
   if (response === undefined)

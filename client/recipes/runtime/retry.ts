@@ -25,6 +25,13 @@ const REPLY_LOST: readonly ErrorCode[] = ['SEQUENCE_SETTLED', 'REPLY_TOO_OLD'];
 /** The timeout of one attempt. */
 export const ATTEMPT_MS = 30_000;
 
+const INNER_MS_MIN = 5_000;
+
+/** Returns the timeout of a repeated request that serves calls with their own timeouts, such as that for a shared lease. */
+export function innerTimeoutMs({ timeoutMs }: { readonly timeoutMs: number }): number {
+  return Math.max(timeoutMs, INNER_MS_MIN);
+}
+
 /** Also selects TOO_MANY_WAITING, for background work that no caller would repeat. */
 export function isUnavailableOrBusy(error: QuorateError): boolean {
   return error.code === 'TOO_MANY_WAITING' || isUnavailable(error);

@@ -13,7 +13,7 @@ import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-erro
 import type { Admission } from './admission.js';
 import type { EndLoop } from './closing.js';
 import { RangeMirror, type RecipeDeps } from './range-mirror.js';
-import { isTransient, withRetries } from './retry.js';
+import { innerTimeoutMs, isTransient, withRetries } from './retry.js';
 import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { checkStopTimeout, stopReason } from './stopping.js';
@@ -203,7 +203,7 @@ async function runPeriods(
     for (let losses = 1; !signal.aborted; losses += 1) {
       try {
         lease = await sendUntilDone(deps, name, signal, () =>
-          leases.grant({ ttl, releaseOnDisconnect, timeout, signal }),
+          leases.grant({ ttl, releaseOnDisconnect, timeout: Math.min(innerTimeoutMs(deps), ttl), signal }),
         );
         await runPeriod(new Worker(deps, lease, name, task), work);
       } catch (error) {

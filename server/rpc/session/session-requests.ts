@@ -31,7 +31,7 @@ export interface SessionRequestsDeps {
   readonly member: Pick<Member, 'txn'>;
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'timeToLive'>;
   readonly sessions: SessionMember;
-  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values'>;
+  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values' | 'isCrowded' | 'keeps'>;
   readonly limits: KvLimits;
 }
 
@@ -45,6 +45,8 @@ type WriteRequest = Exclude<
 >;
 
 const SUBSCRIBED = { $case: 'grantAwait', value: GrantAwaitResponse.fromPartial({ subscribed: true }) } as const;
+/** No request has an empty ID. Unlike VOID, this stores the reply `released: false`, which a retry receives too. */
+const NO_RELEASE = { kind: 'grantRelease', attempt: '', to: '' } as const;
 const VOID = { kind: 'void' } as const;
 /**
  * The errors that can reject a write before it reaches the Raft log, leaving its session sequence number unused: a
@@ -184,6 +186,7 @@ export class SessionRequests {
     value.holder = this.#deps.grants.blockingHolder(attempt, options);
     if (!subscribes || answer.place === 0) return small({ $case: 'grantAcquire', value });
     value.subscribed = true;
+    if (this.#deps.grants.isCrowded(attempt)) value.crowded = true;
     return small(
       { $case: 'grantAcquire', value },
       { attempt, name: names[0] ?? '', change: answer.change, until: 'granted', keys },
@@ -229,6 +232,7 @@ export class SessionRequests {
       case 'grantAcquire':
         return acquireFrom(operation.value);
       case 'grantRelease':
+        if (operation.value.ifSurplus === true && this.#deps.grants.keeps(operation.value.attempt)) return NO_RELEASE;
         return releaseFrom(operation.value);
       case 'grantProclaim':
         return proclaimFrom(operation.value);

@@ -12,6 +12,8 @@ export const NO_GRANTS: GrantMember = {
   force: unexpected,
   subscribe: unexpected,
   nameCount: unexpected,
+  isCrowded: unexpected,
+  keeps: unexpected,
   granted: unexpected,
   blockingHolder: unexpected,
   values: unexpected,

@@ -1,0 +1,60 @@
+/**
+ * Waits in the long queue of a lock. If waiters withdrew at their deadlines, the lock would pass from one expired waiter to
+ * the next. See docs/adr/0051-early-withdrawal.md.
+ */
+import type { CallOptions } from '../../calls/caller.js';
+import { pause } from '../../calls/waiting.js';
+import { isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
+import { type Logger, warnOnce } from '../../lib/logger.js';
+import { grantRelease } from '../../wire/grant-wire.js';
+import type { EventDeps } from './await-event.js';
+
+/** A waiter offers to withdraw this long before its deadline, plus a round trip, but within this share of its timeout. */
+const MARGIN = { ms: 100, share: 1 / 3 } as const;
+
+/** Names an acquire option that wraps the wait in a long queue, and can cancel it. */
+export const WHILE_CROWDED = Symbol('while crowded');
+export type WhileCrowded = <Result>(
+  signal: AbortSignal,
+  wait: (signal: AbortSignal) => Promise<Result>,
+) => Promise<Result>;
+
+interface CrowdedRequest {
+  readonly id: string;
+  readonly name: Buffer;
+  readonly sentAt: number;
+  readonly deadlineAt: number;
+  readonly signal: AbortSignal;
+  readonly onWithdrawn: () => void;
+}
+
+/** Settles like `wait`. A call that has withdrawn rejects with DEADLINE_EXCEEDED at its deadline, and not earlier. */
+export async function waitInCrowd<Result>(
+  { clock, caller, logger }: EventDeps & { readonly logger: Logger },
+  { id, name, sentAt, deadlineAt, signal, onWithdrawn }: CrowdedRequest,
+  wait: (options: CallOptions) => Promise<Result>,
+): Promise<Result> {
+  const leftMs = (): number => Math.max(0, deadlineAt - clock.now());
+  const marginMs = Math.min(clock.now() - sentAt + MARGIN.ms, (deadlineAt - sentAt) * MARGIN.share);
+  try {
+    return await wait({ signal, timeout: Math.max(0, leftMs() - marginMs) });
+  } catch (error) {
+    if (propertyOf(signal.reason, 'name') === 'TimeoutError') warnOfHiddenDeadline(logger, name);
+    if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) throw error;
+  }
+  // The offer can also remove a lock that was granted meanwhile, so only its result allows the callback to start.
+  const isReleased = await caller
+    .call(grantRelease(id, '', true), { signal, timeout: leftMs() })
+    .catch((error: QuorateError) => (error.outcome === 'notApplied' ? false : undefined));
+  if (isReleased === false) return wait({ signal, timeout: leftMs() });
+  if (isReleased === true) onWithdrawn();
+  await pause(clock, leftMs(), signal);
+  throw new QuorateError('DEADLINE_EXCEEDED');
+}
+
+function warnOfHiddenDeadline(logger: Logger, name: Buffer): void {
+  const message =
+    `waiters of the crowded lock ${JSON.stringify(String(name))} time out through an AbortSignal, whose deadline the ` +
+    'client cannot read. The lock then passes to waiters that have given up. Use the option "timeout" instead';
+  warnOnce(logger, 'hidden deadline', message);
+}
