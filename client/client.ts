@@ -307,7 +307,12 @@ export class Client implements AsyncDisposable {
     const refusal = admission.refusal(options);
     if (refusal !== undefined) return refusal;
     const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
-    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex, admission, onceResults: this.#onceResults }, run, options);
+    return runOnce(
+      this.#recipeDeps,
+      { key: keyOf('once', key), mutex, admission, onceResults: this.#onceResults },
+      run,
+      options,
+    );
   }
 
   /**

@@ -27,7 +27,7 @@ export async function withTimeout<T>(
       if (timeout !== Infinity) {
         const timer = clock.setTimer(
           () => reject(new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', detail })),
-          timeout,
+          Math.max(0, timeout),
         );
         ends.push(() => timer.cancel());
       }

@@ -97,10 +97,22 @@ export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNot
     isWrite: true,
     body: encoded(GrantAcquireRequest, message),
     decode(reader) {
-      const { place, token, slots, change, holder, subscribed, values, crowded } = readResponse(GrantAcquireResponse, reader);
+      const { place, token, slots, change, holder, subscribed, values, crowded } = readResponse(
+        GrantAcquireResponse,
+        reader,
+      );
       const notice = subscribed === true ? subscribe?.() : undefined;
       const entries = values && readEntries(values, reader);
-      return { place: Number(place), token: Number(token), slots, change: Number(change), holder, notice, entries, crowded };
+      return {
+        place: Number(place),
+        token: Number(token),
+        slots,
+        change: Number(change),
+        holder,
+        notice,
+        entries,
+        crowded,
+      };
     },
   };
 }

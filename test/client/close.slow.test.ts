@@ -73,6 +73,7 @@ const kv: Rows<Kv> = {
       client.kv.update('a', () => new Promise((resolve) => setTimeout(resolve, 50, '1'))),
       client.kv.update('a', () => '2', { timeout: Infinity }),
     ]),
+  inTurn: nothing,
   compact: (client) => async () => client.kv.compact((await client.kv.put('a', '1')).revision),
 };
 
@@ -222,7 +223,7 @@ const keyspace: Rows<Keyspace<unknown, unknown, string>> = {
   watch: (client) => () => drained(keyspaceOf(client).watch({ initial: true })),
 };
 
-const watch: Rows<Watch> = { close: nothing, requestProgress: nothing };
+const watch: Rows<Watch> = { close: nothing, requestProgress: nothing, interrupt: nothing };
 
 const idle = (): void => undefined;
 const everySecond = { rule: '* * * * * *', timezone: 'UTC' };

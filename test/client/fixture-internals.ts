@@ -41,6 +41,7 @@ export async function connectSettings(cluster: TestCluster, name: string) {
 
 export interface CustomClientOptions {
   readonly namespace?: string;
+  readonly timeout?: number;
   readonly logger?: Logger;
   readonly wrapTransport?: (transport: Transport) => Transport;
   /** Returns how far the client's wall clock is ahead of the cluster's. */

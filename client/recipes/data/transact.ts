@@ -107,7 +107,8 @@ export class Transaction {
       .then(...ops)
       .else(...probes)
       .commit(this.#left());
-    if (!ok) this.conflict = (reads.find(({ at }, index) => results[index]?.entries[0]?.modRevision !== at) ?? reads[0])?.key;
+    if (!ok)
+      this.conflict = (reads.find(({ at }, index) => results[index]?.entries[0]?.modRevision !== at) ?? reads[0])?.key;
     return ok;
   }
 
@@ -155,8 +156,8 @@ export async function transact<Result>(
       const transaction = new Transaction(deps, left);
       try {
         const running = runCallback(() => body(transaction));
-        const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(() =>
-          transaction.end(),
+        const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(
+          () => transaction.end(),
         );
         if (await transaction.commit()) return result;
       } catch (error) {

@@ -13,7 +13,7 @@ import { openZooKeeper, openZooKeeperWriter } from './zookeeper-client.js';
 
 const LOCK_WAIT_MS = 60_000;
 const CACHED_MS = 10_000;
-const REDIS_RELEASE = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0";
+export const REDIS_RELEASE = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0";
 
 export async function openClient(target: Target): Promise<BenchClient> {
   return { quorate: openQuorate, etcd: openEtcd, zookeeper: openZooKeeper, redis: openRedis }[target.program](target);

@@ -3,8 +3,9 @@
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
  * npm run bench -- lock [--part plain,guarded,release-op,handover,delayed,loopback] [--rounds 5] [SYSTEMS]
  *                       [--seconds 0.5, for delayed and loopback 1] [--warm-up 60, only for delayed and loopback]
- * npm run bench -- overload [--operation lock,semaphore,once,put,add] [--processes 1,4] [--part full,throttled]
- *                           [--load 0.5,1.5,3] [--seconds 12] [--timeout 500] [--only rocksdb,etcd] [--baseline CHECKOUT]
+ * npm run bench -- overload [--operation lock,semaphore,once,put,add] [--processes 1,4] [--part full,throttled,popular]
+ *                           [--load 0.5,1.5,3] [--seconds 12] [--timeout 500] [--baseline CHECKOUT]
+ *                           [--only rocksdb,etcd, for popular rocksdb,redis,postgres, also classic-level]
  * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
  *                           [--baseline CHECKOUT]
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
@@ -69,6 +70,7 @@ import { compareLockLatency } from './lock-latency.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
 import { OPERATIONS } from './overload-load.js';
+import { runPopularLock } from './popular-lock.js';
 import { runOverload } from './overload.js';
 import { runPartitions } from './partitions.js';
 import { runQueue, runQueueDepths } from './queue.js';
@@ -137,10 +139,23 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     if (parts.includes('loopback')) await runLockLatency(replicated);
   },
   async overload() {
-    const known = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
+    const only = chosen('only', values.only ?? 'rocksdb,etcd,redis,postgres', [
+      ...ENGINES,
+      'etcd',
+      'redis',
+      'postgres',
+    ]);
+    const known = withEtcdInstalled(only.filter((one) => one !== 'postgres').filter((one) => one !== 'redis'));
     const factors = (values.load ?? '0.5,1.5,3').split(',').map((text) => positive('load', text));
     const timeoutMs = positive('timeout', values.timeout ?? '500');
-    for (const part of chosen('part', values.part, ['full', 'throttled'])) {
+    for (const part of chosen('part', values.part, ['full', 'throttled', 'popular'])) {
+      if (part === 'popular') {
+        const systems = only.filter((one) => one !== 'postgres').filter((one) => one !== 'etcd');
+        await withContenders(startersOf({ systems, baseline, nodeArgs }), (all) =>
+          runPopularLock(all, only.includes('postgres'), { timeoutMs, ...schedule(4, 1) }),
+        );
+        continue;
+      }
       const settings = { factors, timeoutMs, nodeArgs, ...schedule(12, 1), isThrottled: part === 'throttled' };
       for (const operation of chosen('operation', values.operation, OPERATIONS)) {
         const systems = known.filter((system) => system !== 'etcd' || operation === 'put');

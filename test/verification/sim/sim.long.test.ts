@@ -16,6 +16,7 @@ import {
   TAKEOVER_CYCLE,
   TAKEOVER_SEEDS_FROM,
 } from './plan/draw-lock-drill.js';
+import { CROWD_SEEDS } from './plan/draw-crowd.js';
 import { FLEET_SEEDS } from './plan/draw-fleet.js';
 import { OVERLOAD_SEEDS } from './plan/draw-overload.js';
 import { drawPlan } from './plan/draw-plan.js';
@@ -53,6 +54,7 @@ const LOCK_RUNS = [
 ];
 /** Every operation once, with all three loads among them. */
 const OVERLOAD_RUNS = Array.from({ length: 8 }, (_, index) => OVERLOAD_SEEDS.from + 9 * index);
+const CROWD_RUNS = Array.from({ length: 20 }, (_, index) => CROWD_SEEDS.from + index);
 const FLEET_RUNS = Array.from({ length: 16 }, (_, index) => FLEET_SEEDS.from + index);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
@@ -135,6 +137,7 @@ async function runSeeds(): Promise<void> {
         ...LOCK_RUNS,
         ...OVERLOAD_RUNS,
         ...FLEET_RUNS,
+        ...CROWD_RUNS,
       ]),
     ].map(drawPlan),
     workers: 1,
@@ -207,6 +210,10 @@ describe('the simulated cluster', () => {
     const counted = OVERLOAD_RUNS.flatMap((seed) => Object.entries(resultOf(seed).counts));
     for (const name of ['overload calls dropped', 'overload stalls'])
       expect(counted.some(([key, count]) => key === name && count > 0)).toBe(true);
+  });
+
+  it('keeps a popular lock safe and busy while its waiters withdraw', () => {
+    expect(failuresOf(CROWD_RUNS)).toBe('');
   });
 
   it('reconnects a fleet through a limited handshake rate, and keeps its locks', () => {

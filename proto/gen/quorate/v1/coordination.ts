@@ -171,7 +171,11 @@ export interface GrantAcquireResponse {
    * lock. If it is absent, the client must read them itself: they exceed 64 KiB, permission is missing, the lock is gone,
    * or the member is older than 0.4.0.
    */
-  values?: Buffer | undefined;
+  values?:
+    | Buffer
+    | undefined;
+  /** With `subscribed`: the queue is long, so the client should use `if_surplus` shortly before its deadline. Since 0.6.0. */
+  crowded?: boolean | undefined;
 }
 
 /** Waits until a queued acquire request is granted. Only available on a session stream. */
@@ -248,6 +252,11 @@ export interface GrantReleaseRequest {
   attempt: string;
   /** The ID of a waiting acquire request to hand the lock to, ahead of all others. Empty for the normal queue order. */
   to: string;
+  /**
+   * On a session stream: the member may keep a request that has the lock or will get it next, and then responds with
+   * `released: false`. The client must not use the lock before that response. Members before 0.6.0 always release.
+   */
+  ifSurplus?: boolean | undefined;
 }
 
 /** The result of a release. */
@@ -676,6 +685,7 @@ function createBaseGrantAcquireResponse(): GrantAcquireResponse {
     holder: "",
     subscribed: undefined,
     values: undefined,
+    crowded: undefined,
   };
 }
 
@@ -717,6 +727,9 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
     }
     if (message.values !== undefined) {
       writer.uint32(66).bytes(message.values);
+    }
+    if (message.crowded !== undefined) {
+      writer.uint32(72).bool(message.crowded);
     }
     return writer;
   },
@@ -808,6 +821,14 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
             message.values = Buffer.from(reader.bytes());
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.crowded = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -835,6 +856,7 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
     message.holder = object.holder ?? "";
     message.subscribed = object.subscribed ?? undefined;
     message.values = object.values ?? undefined;
+    message.crowded = object.crowded ?? undefined;
     return message;
   },
 };
@@ -1241,7 +1263,7 @@ export const GrantNotice: MessageFns<GrantNotice> = {
 };
 
 function createBaseGrantReleaseRequest(): GrantReleaseRequest {
-  return { attempt: "", to: "" };
+  return { attempt: "", to: "", ifSurplus: undefined };
 }
 
 export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
@@ -1251,6 +1273,9 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     }
     if (message.to !== "") {
       writer.uint32(18).string(message.to);
+    }
+    if (message.ifSurplus !== undefined) {
+      writer.uint32(24).bool(message.ifSurplus);
     }
     return writer;
   },
@@ -1284,6 +1309,14 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
             message.to = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.ifSurplus = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1303,6 +1336,7 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     const message = createBaseGrantReleaseRequest();
     message.attempt = object.attempt ?? "";
     message.to = object.to ?? "";
+    message.ifSurplus = object.ifSurplus ?? undefined;
     return message;
   },
 };

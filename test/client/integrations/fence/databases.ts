@@ -154,7 +154,7 @@ export function useDatabase(name: Database): () => number {
   };
 }
 
-async function startDatabase(name: Database): Promise<{ readonly port: number; stop(): Promise<void> }> {
+export async function startDatabase(name: Database): Promise<{ readonly port: number; stop(): Promise<void> }> {
   const recipe = recipes[name];
   const folder = await mkdtemp(join(tmpdir(), `quorate-test-${name}-`));
   const remove = (): Promise<void> => rm(folder, { recursive: true, force: true });

@@ -76,6 +76,12 @@ export class GrantWaits implements GrantMember {
   nameCount(attempt: string): number {
     return this.#deps.grants.nameCount(attempt);
   }
+  isCrowded(attempt: string): boolean {
+    return this.#deps.grants.isCrowded(attempt);
+  }
+  keeps(attempt: string): boolean {
+    return this.#deps.grants.keeps(attempt);
+  }
   header(): Header {
     return this.#deps.grants.header();
   }

@@ -17,7 +17,7 @@ export class GrantChecks implements GrantRecords {
   readonly #writes = new Map<string, GuardedWrite>();
   readonly #revisions = new Set<number>();
   #refused = 0;
-  /** Overload and fleet drills turn these checks off, because each entry costs time in proportion to the number of locks. */
+  /** Overload, fleet and crowd drills turn these checks off, because each entry costs time in proportion to the number of locks. */
   isEnabled = true;
 
   /** `sessions` must already follow `reference`, so that it sees each entry first. */

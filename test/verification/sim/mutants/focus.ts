@@ -1,5 +1,6 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
+import { CROWD_SEEDS, type CrowdScenario, drawCrowd } from '../plan/draw-crowd.js';
 import { drawFleet, FLEET_SEEDS, type FleetScenario } from '../plan/draw-fleet.js';
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.js';
@@ -87,6 +88,10 @@ export function lockDrillWith(wanted: Partial<Scenario>, from: number = LOCK_DRI
 
 export function overloadWith(wanted: Partial<OverloadScenario>): Focus {
   return drillWith(drawOverload, wanted, OVERLOAD_SEEDS.from);
+}
+
+export function crowdWith(wanted: Partial<CrowdScenario>): Focus {
+  return drillWith(drawCrowd, wanted, CROWD_SEEDS.from);
 }
 
 export function fleetWith(wanted: Partial<FleetScenario>): Focus {

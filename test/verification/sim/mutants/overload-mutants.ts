@@ -1,5 +1,5 @@
-/** Mutants of the SDK's load shedding. */
-import { overloadWith } from './focus.js';
+/** Mutants of the SDK's load shedding, and of early withdrawals from a lock's queue. */
+import { crowdWith, overloadWith } from './focus.js';
 import type { FocusedMutant } from './mutant.js';
 
 const LOAD = 'client/core/load-control.ts';
@@ -9,9 +9,7 @@ export const OVERLOAD_MUTANTS: readonly FocusedMutant[] = [
     name: 'overload: requests in flight are not limited',
     focus: overloadWith({ load: 3 }),
     hazard: 'Nearly all calls time out during a traffic peak.',
-    replacements: [
-      { file: LOAD, find: 'this.#limit = Math.ceil(rate * this.#targetMs) + SPARE_REQUESTS;', replace: '' },
-    ],
+    replacements: [{ file: LOAD, find: 'return this.#limit;', replace: 'return Infinity;' }],
   },
   {
     name: 'overload: dropped request is sent',
@@ -22,6 +20,30 @@ export const OVERLOAD_MUTANTS: readonly FocusedMutant[] = [
         file: 'client/core/session-ledger.ts',
         find: "entry.place = 'over';\n          drop(entry);",
         replace: 'kept.push(entry);\n          drop(entry);',
+      },
+    ],
+  },
+  {
+    name: 'crowd: waiter uses its lock after a withdrawal',
+    focus: crowdWith({ fault: 'slow disks', oldMembers: 0, isSpread: true }),
+    hazard: 'Two callbacks run under one lock.',
+    replacements: [
+      {
+        file: 'client/recipes/locks/crowded-wait.ts',
+        find: 'if (isReleased === false) return wait({ signal, timeout: leftMs() });',
+        replace: 'const late = await wait({ signal, timeout: leftMs() }); if (late !== undefined) return late;',
+      },
+    ],
+  },
+  {
+    name: 'crowd: member keeps no waiter',
+    focus: crowdWith({ fault: 'none', oldMembers: 0, form: 'lock' }),
+    hazard: 'A popular lock passes from one withdrawn waiter to the next.',
+    replacements: [
+      {
+        file: 'server/member/grant-member.ts',
+        find: 'return this.#withdrawals.keeps(',
+        replace: 'return false && this.#withdrawals.keeps(',
       },
     ],
   },

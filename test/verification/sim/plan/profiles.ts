@@ -2,6 +2,7 @@
  * The profiles of the simulator. A seed's number selects the features of its run, so that a recorded seed keeps its run
  * when a feature is added. Each profile is one range of seeds. `npm run sim` and the nightly search draw from all of them.
  */
+import { CROWD_SEEDS } from './draw-crowd.js';
 import { DISK_SLICE_SEEDS, LEASE_SLICE_SEEDS } from './draw-deletion-slices.js';
 import { ONLY_WRITERS_FROM_SEED } from './draw-disk-loss.js';
 import { FAILOVER_SEEDS, TWO_SLOW_LEADERS_SEEDS_FROM } from './draw-failover.js';
@@ -36,7 +37,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'release-ops', from: RELEASE_OP_SEEDS.from, to: GRANT_READ_SEEDS_FROM, share: 2 },
   { name: 'lock-reads', from: GRANT_READ_SEEDS_FROM, to: RELEASE_OP_SEEDS.to, share: 3 },
   { name: 'refusals', ...REFUSAL_SEEDS, share: 6 },
-  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 13 },
+  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 11 },
   { name: 'quota', from: QUOTA_FROM_SEED, to: LEASE_SLICE_SEEDS.from, share: 4 },
   { name: 'deletion-slices', ...LEASE_SLICE_SEEDS, share: 2 },
   { name: 'disk-loss', from: ONLY_WRITERS_FROM_SEED, to: DISK_SLICE_SEEDS.from, share: 4 },
@@ -54,6 +55,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'lock-takeovers', from: TAKEOVER_SEEDS_FROM, to: LOCK_DRILL_SEEDS.to, share: 4 },
   { name: 'overload', ...OVERLOAD_SEEDS, share: 4 },
   { name: 'fleet', ...FLEET_SEEDS, share: 3 },
+  { name: 'crowd', ...CROWD_SEEDS, share: 2 },
 ];
 
 /** Yields `count` seeds. The profiles take turns, and each yields consecutive seeds from its `offset`. */

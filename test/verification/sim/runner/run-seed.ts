@@ -4,12 +4,14 @@
  */
 import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
 import { FailoverDrill } from '../failover/drill.js';
+import { CrowdDrill } from '../crowd/drill.js';
 import { FleetDrill } from '../fleet/drill.js';
 import { LockDrill } from '../locks/drill.js';
 import { OverloadDrill } from '../overload/drill.js';
 import { isOverloadSeed } from '../plan/draw-overload.js';
 import { isLockDrillSeed } from '../plan/draw-lock-drill.js';
 import { isFailoverSeed } from '../plan/draw-failover.js';
+import { isCrowdSeed } from '../plan/draw-crowd.js';
 import { isFleetSeed } from '../plan/draw-fleet.js';
 import { isFullStoreSeed } from '../plan/draw-full-store.js';
 import { drawPlan } from '../plan/draw-plan.js';
@@ -89,6 +91,7 @@ function workloadFor(world: World): MakeWorkload {
   if (isFailoverSeed(world.plan.seed)) return (_, deps) => new FailoverDrill(world, deps);
   if (isLockDrillSeed(world.plan.seed)) return (_, deps) => new LockDrill(world, deps);
   if (isOverloadSeed(world.plan.seed)) return (_, deps) => new OverloadDrill(world, deps);
+  if (isCrowdSeed(world.plan.seed)) return (_, deps) => new CrowdDrill(world, deps);
   if (isFleetSeed(world.plan.seed)) return (_, deps) => new FleetDrill(world, deps);
   return world.plan.recipeClients === undefined ? makeWorkload : makeRecipeWorkload;
 }

@@ -29,6 +29,7 @@ import { DiskConditions } from './disk-conditions.js';
 import { KvEndpoint } from './kv-endpoint.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { hasSnapshotReplay } from '../plan/draw-snapshot-replay.js';
+import { ignoresCrowds } from '../plan/draw-crowd.js';
 import { isDrillSeed } from '../plan/draw-failover.js';
 import { sendsHeartbeats } from '../plan/draw-heartbeats.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
@@ -484,6 +485,8 @@ export class World {
       clusterId: CLUSTER_ID,
       electionMs: this.plan.electionMs,
     });
+    if (ignoresCrowds(this.plan.seed, id))
+      Object.assign(services.grants, { isCrowded: () => false, keeps: () => false });
     const { leases, sessions: memberSessions, auth } = services;
     const renewing = (lease: bigint): (() => void) => this.checks.leases?.renewing(id, lease) ?? (() => undefined);
     const leaseEndpoint = new LeaseEndpoint({ kvEndpoint, leases, renewing });

@@ -1,0 +1,131 @@
+/** Many callers of one lock or key. */
+import { describe, expect, it } from 'vitest';
+import type { Client, QuorateError } from '../../../client/index.js';
+import { silentLogger } from '../../../client/lib/logger.js';
+import { Bottleneck } from '../bottleneck.js';
+import { advanceExactly, countCommands } from '../fixture-internals.js';
+import { startCluster, startWithClients } from '../fixture.js';
+import { noop, numberSchema } from './contract/row.js';
+
+const timeout = 500;
+type Hold = (client: Client, body: () => Promise<void>, call: number) => Promise<unknown>;
+const HOLDS: Record<string, Hold> = {
+  lock: (client, body) => client.locks.request('x', { timeout }, body),
+  'shared lock': (client, body, call) =>
+    client.locks.request('x', { timeout, mode: call % 2 ? 'shared' : 'exclusive' }, body),
+  semaphore: (client, body) => client.semaphore('x', { permits: 2 }).run(body, { timeout }),
+  multiLock: (client, body, call) => client.multiLock(['x', `${call}`]).run(body, { timeout }),
+};
+
+/** Starts four clients with a round trip of 20 ms. */
+async function start() {
+  const { cluster, sleep, other } = await startWithClients();
+  const link = new Bottleneck(cluster, 1_000_000);
+  const clients: Client[] = [];
+  for (const name of 'abcd') clients.push(await link.connect(name, { namespace: 'app/' }));
+  link.latencyMs = 20;
+  return { cluster, sleep, other, link, clientOf: (call: number) => clients[call % clients.length] as Client };
+}
+
+describe('a popular lock', () => {
+  it.each(Object.entries(HOLDS))(
+    'stays busy as a %s, and rejects the other calls at their deadlines',
+    async (kind, hold) => {
+      const { cluster, sleep, clientOf } = await start();
+      const started: number[] = [];
+      const failures = new Set<string>();
+      for (let call = 0; call < 700; call += 1) {
+        const deadline = cluster.now + timeout;
+        hold(clientOf(call), () => (started.push(call), sleep(10)), call).catch((error: QuorateError) =>
+          failures.add([error.outcome, error.timeoutReason, Math.abs(cluster.now - deadline) < 2].join()),
+        );
+        await advanceExactly(cluster, 3);
+      }
+      await cluster.advance(1_000);
+      // A turn takes about 33 ms, and these calls arrive within 1.5 s.
+      expect(started.filter((call) => call >= 200).length).toBeGreaterThan(kind === 'semaphore' ? 75 : 40);
+      expect([...failures]).toEqual(['notApplied,held,true']);
+      expect(await cluster.advanceUntil(clientOf(0).locks.query())).toMatchObject({ held: [], pending: [] });
+    },
+  );
+
+  it('lets the waiters of a short queue keep their whole timeout', async () => {
+    const { cluster, sleep, other, clientOf } = await start();
+    void other.mutex('x').run(() => sleep(480));
+    const calls = Array.from({ length: 8 }, (_, call) =>
+      clientOf(call).locks.request('x', { timeout, mode: 'shared' }, noop),
+    );
+    expect(await cluster.advanceUntil(Promise.all(calls))).toHaveLength(8);
+  });
+
+  it('warns once if its waiters time out through a signal', async () => {
+    const cluster = await startCluster();
+    const warnings: string[] = [];
+    const client = await cluster.connect('a', { logger: { ...silentLogger, warn: (text) => warnings.push(text) } });
+    await client.mutex('x').acquire();
+    const late = new AbortController();
+    for (let call = 0; call < 20; call += 1) client.locks.request('x', { signal: late.signal }, noop).catch(noop);
+    await cluster.advance(100);
+    late.abort(new DOMException('', 'TimeoutError'));
+    await cluster.advance(100);
+    expect(warnings).toEqual([expect.stringMatching(/"mutex\/x".*"timeout"/)]);
+  });
+});
+
+it('once passes the turn on after a failure, and then gives all waiters the result together', async () => {
+  const { cluster, sleep, clientOf } = await start();
+  const ends: number[] = [];
+  const run = () =>
+    sleep(200).then(() => (ends.push(cluster.now) === 1 ? Promise.reject(new Error('first')) : 'result'));
+  const calls = Array.from({ length: 200 }, (_, call) => clientOf(call).once('x', run).catch(String));
+  const results = await cluster.advanceUntil(Promise.all(calls));
+  expect([results.filter((one) => one !== 'result'), ends.length]).toEqual([['Error: first'], 2]);
+  expect(cluster.now - (ends[1] ?? 0)).toBeLessThan(400);
+  expect(clientOf(0).stats().watches).toBe(0);
+});
+
+it('the transactions of a client take turns on the key that has conflicted, also with nested updates', async () => {
+  const { cluster, client } = await startWithClients();
+  const increment = (_: unknown, call: number) =>
+    client.transact(async (tx) => {
+      await tx.get(`own/${call}`);
+      if (call === 100) await client.kv.update('total', () => undefined);
+      tx.put('total', String(Number((await tx.get('total'))?.text() ?? 0) + 1));
+    });
+  expect(await countCommands(cluster, 0, () => Promise.all(Array.from({ length: 200 }, increment)))).toBeLessThan(410);
+  expect((await client.kv.get('total'))?.text()).toBe('200');
+});
+
+it('a short client timeout does not cut off the requests of a call with its own timeout', async () => {
+  const { cluster, link } = await start();
+  const client = await link.connect('short', { timeout: 100 });
+  link.latencyMs = 120;
+  const own = { timeout: 2_000 };
+  const calls = [
+    client.locks.request('x', own, noop),
+    client.barrier('x').enter({ count: 1, ...own }),
+    client.mirror('x/', { value: numberSchema, ...own }),
+    client.registry('x').register({ address: 'a:1', ...own }),
+    client.kv.put('x', '', { ttl: 60_000, ...own }),
+    client.ids('x').next(own),
+  ];
+  expect(await cluster.advanceUntil(Promise.all(calls))).toHaveLength(calls.length);
+});
+
+it.each(['leader', 'follower'])(
+  'serializable reads work beside failing writes while only the %s runs',
+  async (role) => {
+    const { cluster, client } = await startWithClients({ members: 3 });
+    await client.kv.put('flag', 'on');
+    await cluster.advance(500);
+    const survivor = cluster.members.find((member) => (member === cluster.leader) === (role === 'leader'));
+    for (const member of cluster.members) if (member !== survivor) await member.crash();
+    for (let call = 0; call < 1_100; call += 1) client.kv.put('seen', '').catch(noop);
+    for (let call = 0; call < 60; call += 1) {
+      // The member needs a moment to notice the loss of the quorum.
+      const reading = client.kv.get('flag', { consistency: 'serializable', timeout: call < 2 ? 3_000 : 100 });
+      expect((await cluster.advanceUntil(reading))?.text()).toBe('on');
+      await advanceExactly(cluster, 500);
+    }
+  },
+);
