@@ -3,13 +3,15 @@ import { startMember, type ServerDependencies } from './bootstrap/start.js';
 import { ConfigError, createConfig, type ServerConfig } from './config/config.js';
 import { checkDependencies, checkExtraNames, checkServerConfig } from './config/embedded-options.js';
 import type { RunningServer } from './host/running-server.js';
-import { systemClock } from './lib/clock.js';
+import { type Clock, systemClock } from './lib/clock.js';
 
 const NO_CLOCK = "clock: only an in-memory member accepts a clock: set dataDir to ':memory:'";
 
 /** Options of a single in-memory member for tests. It writes no files and opens no ports. */
 export interface MemoryServer {
   readonly dataDir: ':memory:';
+  /** A virtual clock such as `TestClock`. A clock in the second argument overrides it. Default: the system clock. */
+  readonly clock?: Clock;
 }
 
 /** An in-memory member has no peers, so a short election timeout is safe. */
@@ -34,14 +36,15 @@ export async function startServer(
   dependencies: ServerDependencies = {},
 ): Promise<RunningServer> {
   checkDependencies(dependencies);
-  const { clock = systemClock } = dependencies;
+  const { clock = (isMemoryServer(options) ? options.clock : undefined) ?? systemClock } = dependencies;
+  checkDependencies({ clock });
   const config = isMemoryServer(options)
     ? memoryConfig(clock === systemClock ? MEMORY_OPTIONS : TEST_TIME_OPTIONS)
     : options;
   checkServerConfig(config);
   checkExtraNames(options, dependencies);
   if (clock !== systemClock && config.dataDir !== ':memory:') throw new ConfigError([NO_CLOCK]);
-  return startMember(config, dependencies);
+  return startMember(config, clock === systemClock ? dependencies : { ...dependencies, clock });
 }
 
 function isMemoryServer(options: ServerConfig | MemoryServer): options is MemoryServer {

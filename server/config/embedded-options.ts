@@ -47,7 +47,7 @@ export function checkServerConfig(given: unknown): void {
 export function checkExtraNames(options: { readonly dataDir: string }, dependencies: object): void {
   const { dataDir } = options;
   throwIfAny([
-    ...('memberId' in options ? [] : checkOptionNames('startServer', options, ['dataDir'], dataDir)),
+    ...('memberId' in options ? [] : checkOptionNames('startServer', options, ['dataDir', 'clock'], dataDir)),
     ...checkOptionNames('startServer', dependencies, ['logger', 'signal', 'readScale', 'resolveSrv', 'clock'], dataDir),
   ]);
 }

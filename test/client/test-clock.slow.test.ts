@@ -1,9 +1,20 @@
 /** Tests a member and its clients on a TestClock, which skips hours instantly and makes runs deterministic. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { startServer, TestClock } from '../../server/index.js';
 
 const LONG_MS = 600_000;
+
+it('startServer accepts a clock among the options of an in-memory member', async () => {
+  const clock = new TestClock();
+  const server = await startServer({ dataDir: ':memory:', clock });
+  const client = await connect(server, { clock });
+  onTestFinished(() => client.close().then(() => server.stop()));
+  await client.kv.put('key', 'value', { ttl: 30_000 });
+  await clock.advance(35_000);
+  expect(await client.kv.get('key')).toBeNull();
+  await expect(startServer({ dataDir: ':memory:', clock: {} as never })).rejects.toThrow('clock: has no method');
+});
 
 describe('a member and client on a virtual clock (TestClock)', () => {
   let clock: TestClock;
