@@ -18,8 +18,8 @@ export interface TestClusterOptions {
    * Gives the code inside `spawn` the timers, clocks and random numbers of its simulated process: `setTimeout`,
    * `setInterval`, `setImmediate`, `node:timers/promises`, `AbortSignal.timeout`, `Date`, `performance.now`,
    * `process.hrtime`, `process.uptime` and `Math.random`. Other code keeps the real ones, and `close` restores them.
-   * An unhandled rejection of an instance then fails the test, and `process.on('SIGTERM')` and `process.exit` apply to the
-   * simulated process. Default: false.
+   * An unhandled rejection of an instance then fails the test, a deploy calls its SIGTERM listeners, and `process.exit`
+   * ends the simulated process, unless the test has stubbed that function. Default: false.
    */
   readonly virtualGlobals?: boolean;
   /** The time from the SIGTERM of a deploy until the process is killed. Default: 10,000. */

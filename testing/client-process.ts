@@ -1,5 +1,5 @@
 /** One simulated process of an application: a real client with its own clock, random numbers and connections. */
-import { EventEmitter } from 'node:events';
+import { checkTypes } from '../client/api/connect-options.js';
 import { invalid } from '../client/core/numbers.js';
 import { messageOf, propertyOf } from '../client/core/quorate-error.js';
 import { type Client, type Clock, connect, type Logger, type Random, type Timer } from '../client/index.js';
@@ -10,6 +10,7 @@ import type { CallbackLog } from './caught-errors.js';
 import { ClientTransport, type ClientTransportDeps } from './client-transport.js';
 import { TestClusterError } from './errors.js';
 import { currentInstance, type Instance, placeIn } from './globals/instance.js';
+import { removeSigtermListeners } from './globals/sigterm-listeners.js';
 import type { Scheduler } from './scheduler.js';
 import { brokenConnection, ProcessSteps, type Step } from './steps/process-steps.js';
 import type { Timeline } from './timeline.js';
@@ -37,10 +38,6 @@ export interface ClientProcessDeps
 /** The errors that functions passed to `run` have thrown. */
 const thrownInRun = new WeakSet<object>();
 
-const BOUND_METHODS: ProxyHandler<Logger> = {
-  get: (logger, name) => (Reflect.get(logger, name) as Logger['warn'] | undefined)?.bind?.(logger),
-};
-
 export class ClientProcess implements TestProcess, Instance {
   /** The name of the client. A deploy adds a number, such as `a (2)`, because two processes can then run at once. */
   readonly label: string;
@@ -50,7 +47,7 @@ export class ClientProcess implements TestProcess, Instance {
   readonly process: SimProcess;
   readonly steps: ProcessSteps | undefined;
   readonly transport: ClientTransport;
-  readonly signals = new EventEmitter().setMaxListeners(0);
+  isTerminating = false;
   /** True once a successor runs under the same name. Faults then hit only the successor. */
   isReplaced = false;
   /** Undefined until the client has connected. */
@@ -143,8 +140,7 @@ export class ClientProcess implements TestProcess, Instance {
     const { label: name, transport } = this;
     const clock = clockOf(this.process);
     const random = withSeededIds(streamOf(this.#deps.seed, 'client'));
-    // Several processes may share the logger of the options.
-    const logger = options.logger === undefined ? this.#timelineLogger() : new Proxy(options.logger, BOUND_METHODS);
+    const logger = options.logger === undefined ? this.#timelineLogger() : forwardingTo(options.logger);
     callbackObservers.set(logger, this.#deps.callbacks.observerOf(this));
     this.client = await connect(addresses, { ...options, name, transport, clock, random, logger });
     return this.client;
@@ -155,6 +151,7 @@ export class ClientProcess implements TestProcess, Instance {
     this.process.end();
     this.transport.processEnded();
     this.#sleeps.clear();
+    removeSigtermListeners((owner) => owner === this);
     for (const reject of this.#runs) reject(this.#killedError());
     // The code of a spawned process must not run on, not even to handle a rejection.
     if (!this.#deps.isSpawned) this.client?.abandon();
@@ -181,6 +178,17 @@ export class ClientProcess implements TestProcess, Instance {
     };
     return { debug: ignore, info: ignore, warn: log, error: log };
   }
+}
+
+/** Returns a new logger, because the logger identifies a client's observer, and several clients may share `logger`. */
+function forwardingTo(logger: Logger): Logger {
+  checkTypes({ logger });
+  return {
+    debug: (...args) => logger.debug(...args),
+    info: (...args) => logger.info(...args),
+    warn: (...args) => logger.warn(...args),
+    error: (...args) => logger.error(...args),
+  };
 }
 
 /** Returns whether the application threw `error` inside `run`, as opposed to the scenario's own code. */

@@ -1,5 +1,6 @@
 /** Replaces the process of an instance as a deploy does: SIGTERM, SIGKILL after a grace period, and a successor. */
 import type { ClientProcess } from './client-process.js';
+import { sigtermListenersOf } from './globals/sigterm-listeners.js';
 import type { Scheduler } from './scheduler.js';
 import type { Timeline } from './timeline.js';
 
@@ -28,7 +29,7 @@ export class Deploys {
 
   /** Returns whether a deploy can start now, and would be more than a kill. */
   canStop(old: ClientProcess): boolean {
-    return old.process.isRunning && old.signals.listenerCount('SIGTERM') > 0 && !this.stopping.has(old);
+    return old.process.isRunning && sigtermListenersOf(old).length > 0 && !this.stopping.has(old);
   }
 
   /** Sends SIGTERM now, and starts the successor `delayMs` after the process has closed its client or ended. */
@@ -66,8 +67,11 @@ export class Deploys {
     const { timeline, gracePeriodMs, kill } = this.#deps;
     timeline.add(`${old.label} receives SIGTERM`);
     old.process.run(() => {
+      const listeners = sigtermListenersOf(old);
+      old.isTerminating = true;
+      if (listeners.length === 0) kill(old);
       try {
-        if (!old.signals.emit('SIGTERM', 'SIGTERM')) kill(old);
+        for (const listener of listeners) listener.call(process, 'SIGTERM');
       } catch (error) {
         old.crash(error);
       }

@@ -29,6 +29,7 @@ describe('a deploy', () => {
       'a new process of a starts',
       'started at 3',
     ]);
+    await cluster.close();
     expect(process.listenerCount('SIGTERM')).toBe(listeners);
   });
 

@@ -4,6 +4,7 @@ import { endIteration } from '../virtual/event-loop.js';
 import { currentInstance, type Instance } from './instance.js';
 import { type RealWaitDeps, watchRealWaits } from './real-waits.js';
 import { replaceGlobals } from './replacements.js';
+import { removeSigtermListeners } from './sigterm-listeners.js';
 
 const openScopes = new Set<InstanceScope>();
 let restoreGlobals: (() => void) | undefined;
@@ -38,6 +39,7 @@ export class InstanceScope {
   close(): void {
     if (!openScopes.delete(this)) return;
     this.#stopWatching();
+    removeSigtermListeners((owner) => this.#instances.has(owner));
     if (openScopes.size === 0) {
       currentInstance.disable();
       restoreLockChecks?.();

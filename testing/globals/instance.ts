@@ -1,6 +1,5 @@
 /** Tracks which simulated process the running code belongs to, across callbacks and promises. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { EventEmitter } from 'node:events';
 import type { Clock, Timer } from '../../client/index.js';
 import { currentPlace, type Place } from '../steps/place.js';
 import type { ProcessSteps } from '../steps/process-steps.js';
@@ -20,8 +19,8 @@ export interface Instance {
   readonly steps: ProcessSteps | undefined;
   /** Sets a timer that the application created at `place`. An immediate also fires while the test does not advance time. */
   readonly setTimer: (callback: () => void, ms: number, place: Place | undefined, isImmediate?: boolean) => Timer;
-  /** The listeners for SIGTERM. */
-  readonly signals: EventEmitter;
+  /** True once a deploy has sent SIGTERM. */
+  readonly isTerminating: boolean;
   readonly exit: () => never;
   /** Reports an error that would end a real process: an uncaught exception or an unhandled rejection. */
   readonly crash: (error: unknown) => void;

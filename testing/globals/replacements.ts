@@ -1,5 +1,5 @@
 /**
- * Replaces the global timers, clocks, signals and `Math.random` with proxies. A proxy serves an instance from its simulated
+ * Replaces the global timers, clocks, `process.exit` and `Math.random` with proxies. A proxy serves an instance from its simulated
  * process, and passes every other call on to the function that it replaced, which may be a test runner's fake.
  */
 import { syncBuiltinESMExports } from 'node:module';
@@ -9,6 +9,7 @@ import timers, { type TimerOptions } from 'node:timers';
 import timerPromises from 'node:timers/promises';
 import { runInThisContext } from 'node:vm';
 import { currentInstance, type Instance, virtualInstance } from './instance.js';
+import { countSigtermListeners, removeSigtermListeners, watchSigtermListeners } from './sigterm-listeners.js';
 import { ticks, wait } from './timer-promises.js';
 import { type TimerKind, VirtualTimer } from './virtual-timer.js';
 
@@ -19,6 +20,11 @@ type Replacement = readonly [owner: object, name: string, handler: ProxyHandler<
 type WriteListener = (instance: Instance, stack: string) => void;
 
 const REAL = Symbol('real');
+/**
+ * Identifies the `process.exit` of Node.js or of the test runner, as opposed to a stub that a test installs later. It is
+ * the source text, because a runner may install its function again for each file.
+ */
+const EXIT_AT_IMPORT = String(Reflect.get(process, 'exit'));
 
 /** Installs the proxies, and reports the instances' writes to TCP sockets. Returns a function that undoes this. */
 export function replaceGlobals(onSocketWrite: WriteListener): () => void {
@@ -28,10 +34,11 @@ export function replaceGlobals(onSocketWrite: WriteListener): () => void {
     ...timerReplacements(),
     ...clockReplacements(),
     ...temporalReplacements(),
+    ...shutdownReplacements(),
     ...otherReplacements(),
     socketWrite(onSocketWrite),
   ];
-  const restores = all.map((replacement) => replace(replacement, proxies));
+  const restores = [...all.map((replacement) => replace(replacement, proxies)), watchSigtermListeners()];
   syncBuiltinESMExports();
   return () => {
     for (const restore of restores.toReversed()) restore();
@@ -174,6 +181,23 @@ function temporalReplacements(): readonly Replacement[] {
   });
 }
 
+function shutdownReplacements(): readonly Replacement[] {
+  const current = Reflect.get(process, 'exit');
+  const isStubbed = String(current) !== EXIT_AT_IMPORT || Reflect.get(current, 'mock') !== undefined;
+  const count: Virtual = (instance, event: unknown, listener: unknown) =>
+    event === 'SIGTERM' && listener === undefined ? countSigtermListeners(instance) : REAL;
+  const removeAll: Virtual = (instance, event: unknown) => {
+    if (event !== 'SIGTERM') return REAL;
+    removeSigtermListeners((owner) => owner === instance);
+    return process;
+  };
+  return [
+    [process, 'listenerCount', calling(count)],
+    [process, 'removeAllListeners', calling(removeAll)],
+    [process, 'exit', calling(({ exit, isTerminating }) => (isStubbed && !isTerminating ? REAL : exit()))],
+  ];
+}
+
 function otherReplacements(): readonly Replacement[] {
   // Node.js emits this event in the async context of the promise. A listener could not hide it from the test runner.
   const emit = calling(({ crash }, event: unknown, reason: unknown) => {
@@ -181,18 +205,7 @@ function otherReplacements(): readonly Replacement[] {
     crash(reason);
     return true;
   });
-  const listening = ['on', 'once', 'off', 'prependListener', 'prependOnceListener'] as const;
-  const aliases = { addListener: 'on', removeListener: 'off' } as const;
-  const signalling = (method: (typeof listening)[number]): ProxyHandler<AnyFunction> =>
-    calling(({ signals }, event: unknown, listener: AnyFunction) => {
-      if (event !== 'SIGTERM') return REAL;
-      signals[method](event, listener);
-      return process;
-    });
   return [
-    ...listening.map((name): Replacement => [process, name, signalling(name)]),
-    ...Object.entries(aliases).map(([name, method]): Replacement => [process, name, signalling(method)]),
-    [process, 'exit', calling(({ exit }) => exit())],
     [Math, 'random', calling(({ random }) => random())],
     // In Jest, the global `process` is a copy that receives no events.
     [runInThisContext('process') as object, 'emit', emit],
