@@ -238,7 +238,7 @@ export class VirtualCluster implements TestCluster {
       const owner = currentInstance.getStore()?.process;
       this.#realCalls.connections.set(dependency, { owner, close: () => close(dependency), isOwn: true });
     }
-    return this.#proxies.proxyOf(dependency);
+    return this.#proxies.track(dependency);
   }
 
   pause(target: FaultTarget): void {

@@ -26,8 +26,8 @@ export function testCluster(options: TestClusterOptions = {}): Promise<TestClust
 
 /**
  * Wraps a real dependency, such as a query builder, an `ioredis` client or `fetch`. Each query, promise or Node.js callback takes
- * one virtual millisecond, and is a fault point of `explore`. The objects that calls return or pass to a callback are wrapped
- * too. A killed instance loses its transactions, and the connections that it has taken from a pool.
+ * one virtual millisecond, and is a fault point of `explore`. The objects that calls return, and the connections that
+ * they pass to a callback, are wrapped too. A killed instance loses its transactions and its pooled connections.
  *
  * @throws INVALID_ARGUMENT if `dependency` is no object or function, or is frozen.
  * @example

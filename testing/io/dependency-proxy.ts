@@ -3,14 +3,18 @@ import { currentInstance } from '../globals/instance.js';
 import type { InstanceWarnings } from '../instance-warnings.js';
 import type { Place } from '../steps/place.js';
 import { brokenConnection, type Step } from '../steps/process-steps.js';
+import { CallbackProxies } from './callback-proxies.js';
 import type { RealCalls } from './real-calls.js';
 import { type CallDeps, TrackedCall } from './tracked-call.js';
 import {
   copyOf,
   hasMethods,
   isCallback,
+  isHandle,
   isNodeCallback,
+  isRecord,
   isThenable,
+  keptInside,
   type Method,
   originals,
   unwrap,
@@ -25,7 +29,6 @@ const LISTENING = /^(on|once|off)$|Listener$/;
 export class DependencyProxies {
   readonly #calls: RealCalls;
   readonly #callDeps: CallDeps;
-  /** The proxy of each object. An object of the application stands for itself. */
   readonly #proxies = new WeakMap<object, object>();
   /** The name of the property under which each method was last read. */
   readonly #names = new WeakMap<object, PropertyKey>();
@@ -48,25 +51,36 @@ export class DependencyProxies {
       calls,
       warnings,
       wrap: (value) => this.#wrap(value),
-      keep: (value) => this.#keep(value),
+      wrapArgument: (value, mayBeConnection) => this.#wrapArgument(value, mayBeConnection),
+      own: new WeakSet(),
+      callbacks: new CallbackProxies(),
       callBack: (callback) => this.#callBack(callback),
     };
   }
 
-  proxyOf<Target extends object>(wrapped: Target): Target {
+  /** Returns the proxy of a dependency that the test has passed to `trackCalls`. */
+  track<Dependency extends object>(dependency: Dependency): Dependency {
+    const proxy = this.#proxyOf(dependency);
+    keptInside.add(proxy);
+    return proxy;
+  }
+
+  #proxyOf<Target extends object>(wrapped: Target): Target {
     const target = unwrap(wrapped, 0) as object;
     const proxy = this.#proxies.get(target) ?? new Proxy(target, this.#handler);
     this.#proxies.set(target, proxy);
-    if (proxy !== target) originals.set(proxy, target);
+    originals.set(proxy, target);
     return proxy as Target;
   }
 
   #wrap(value: unknown): unknown {
-    return hasMethods(value) ? this.proxyOf(value) : value;
+    return hasMethods(value) ? this.#proxyOf(value) : value;
   }
 
-  #keep(value: unknown): void {
-    if (hasMethods(value) && !originals.has(value) && !this.#proxies.has(value)) this.#proxies.set(value, value);
+  #wrapArgument(value: unknown, mayBeConnection: boolean): unknown {
+    if (!hasMethods(value) || this.#callDeps.own.has(value)) return value;
+    const isTracked = this.#proxies.has(value) || isHandle(value) || (mayBeConnection && !isRecord(value));
+    return isTracked ? this.#proxyOf(value) : value;
   }
 
   #callBack(callback: () => unknown): unknown {
@@ -96,7 +110,7 @@ export class DependencyProxies {
       };
     }
     this.#names.set(value, name);
-    return this.proxyOf(value);
+    return this.#proxyOf(value);
   }
 
   #apply(method: Method, self: unknown, given: unknown[]): unknown {
@@ -107,12 +121,12 @@ export class DependencyProxies {
       return this.#wrap(Reflect.apply(method, self, args));
     }
     const invoke: Method = (...args) => {
-      const isEnd = RETURNING.includes(name) || (ENDING.includes(name) && !('release' in Object(self)));
+      const isEnd = RETURNING.includes(name) || this.#endsTransaction(name, self);
       // The driver's callback `done` is the connection's method `release`.
       const owner = self ?? [...this.#calls.connections.keys()].find((one) => Reflect.get(one, 'release') === method);
       const returned = [
         isEnd || self === undefined ? owner : undefined,
-        text.startsWith('release') ? args[0] : undefined,
+        text.startsWith('release') || this.#endsTransaction(name, args[0]) ? args[0] : undefined,
       ];
       for (const connection of returned) this.#calls.connections.delete(connection as object);
       // The pool has already taken a broken connection back.
@@ -120,6 +134,12 @@ export class DependencyProxies {
       return Reflect.apply(method, self, args);
     };
     return this.#call(text, self, invoke, given);
+  }
+
+  /** A pooled connection, and a dependency with the option `close`, stay open after a commit. */
+  #endsTransaction(method: PropertyKey, object: unknown): boolean {
+    const isDependency = this.#calls.connections.get(object as object)?.isOwn === true;
+    return ENDING.includes(method) && !isDependency && !('release' in Object(object));
   }
 
   /** Makes an event listener of an instance wait during a pause, and end with a kill. */
@@ -171,7 +191,7 @@ export class DependencyProxies {
     const owner = currentInstance.getStore()?.process ?? this;
     const synchronousCalls = this.#synchronousCalls.get(owner) ?? { count: 0 };
     this.#synchronousCalls.set(owner, synchronousCalls);
-    const result = new TrackedCall(this.#callDeps, synchronousCalls, step, self).start(name, invoke, args);
+    const result = new TrackedCall(this.#callDeps, synchronousCalls, step, self, name).start(invoke, args);
     const builder = originals.get(result as object);
     // The call that has built the query is another point, at which nothing can be postponed.
     if (builder !== undefined && step !== undefined)
