@@ -201,6 +201,8 @@ export interface Fault {
    * tracked call fail with ECONNRESET.
    */
   readonly step?: number;
+  /** What that step was, such as `call of query` or `timer`. A replay warns if the step has become another one. */
+  readonly stepName?: string;
   /**
    * Turns `killClient` into a deploy. With `stopFirst`, the successor starts `duration` ms after the old process has shut
    * down. With `startFirst`, it starts that long before the old process receives SIGTERM.

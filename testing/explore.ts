@@ -8,7 +8,7 @@ import { Coverage } from './exploration/coverage.js';
 import { DEPLOY_KINDS, FAULT_KINDS, fromPublic, type Kind, type PlannedFault, toPublic } from './exploration/faults.js';
 import type { FaultPlan } from './exploration/injector.js';
 import { type EventScope, randomPlan } from './exploration/random-plan.js';
-import { checkReplay, formatFault, replayPlan } from './exploration/replay.js';
+import { checkReplay, formatFault, missedFaults, replayPlan, verifiedReplayPlan } from './exploration/replay.js';
 import { ReportBuilder, UNCONTROLLED } from './exploration/report.js';
 import { type Run, runScenario, type Setup } from './exploration/run.js';
 import { shrink } from './exploration/shrink.js';
@@ -53,10 +53,11 @@ export async function runSeeds(
     ...(callFailures ? (['failCall'] as const) : []),
   ];
   const replay = given?.map(fromPublic);
+  const givenPlan = replay && verifiedReplayPlan(replay);
   const setup: Setup = { scenario, cluster, timeLimit };
   const builder = new ReportBuilder();
   const runSeed = (seed: number, coverage: Coverage): Promise<Run> => {
-    if (replay !== undefined) return runScenario(setup, seed, replayPlan(replay));
+    if (givenPlan !== undefined) return runScenario(setup, seed, givenPlan);
     return runRandom(setup, seed, builder, (scope) => {
       const eventScope = eventFaults ? scope : 'none';
       if (!stepFaults || scope === 'none') return randomPlan(faults, eventScope);
@@ -75,8 +76,7 @@ export async function runSeeds(
       throw await explain(setup, seed, run, first.run, how);
     }
     builder.add(run);
-    const hits = new Set(run.hits.map(formatFault));
-    const missed = replay?.filter((fault) => !hits.has(formatFault(fault))) ?? [];
+    const missed = missedFaults(replay ?? [], run.hits);
     if (missed.length > 0) builder.addMissed(seed, missed);
   }
   // Without virtual globals, a scenario is not expected to be deterministic.

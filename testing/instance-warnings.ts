@@ -33,6 +33,10 @@ export class InstanceWarnings {
     );
   }
 
+  staleReplay(difference: string): void {
+    this.#add('replay', `the replay no longer matches: ${difference}. Run explore without replay to record a new one`);
+  }
+
   asyncPart(place: string): void {
     this.#add(
       'async part',

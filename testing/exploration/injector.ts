@@ -2,7 +2,7 @@
 import type { FaultTrigger } from '../api.js';
 import type { VirtualCluster } from '../cluster.js';
 import type { ClientEvent } from '../session-events.js';
-import { canFail, type Step, type StepKind } from '../steps/process-steps.js';
+import { canFail, nameOf, type Step, type StepKind } from '../steps/process-steps.js';
 import { UNITS_PER_MS } from '../virtual/time.js';
 import { INSTANCE_KINDS, type PlannedFault, type Kind } from './faults.js';
 import { pointOf } from './coverage.js';
@@ -102,7 +102,7 @@ export class Injector {
   }
 
   injectAtStep(kind: Kind, step: ClientStep, duration: number): PlannedFault {
-    const fault = { kind, targets: [step.client], duration, at: 0, step: step.count };
+    const fault = { kind, targets: [step.client], duration, at: 0, step: step.count, stepName: nameOf(step) };
     if (kind === 'failCall' && !canFail(step)) return fault;
     this.points.set(fault, step.point);
     this.inject(fault, `${step.client} ${describeStep(step)}`);

@@ -3,12 +3,21 @@ import { checkInteger, invalid } from '../../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../client/core/option-names.js';
 import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
 import { checkedSpan } from '../cluster.js';
+import { nameOf } from '../steps/process-steps.js';
 import { FAULT_KINDS, type PlannedFault, toPublic } from './faults.js';
 import type { ClientStep, FaultPlan } from './injector.js';
 
 const STEP_KINDS: readonly FaultKind[] = ['pauseClient', 'killClient', 'dropReply'];
 const EVENTS: readonly FaultEvent[] = ['request', 'reply', 'grant'];
-const FAULT_FIELDS: NamesOf<Fault> = { kind: true, targets: true, duration: true, at: true, step: true, deploy: true };
+const FAULT_FIELDS: NamesOf<Fault> = {
+  kind: true,
+  targets: true,
+  duration: true,
+  at: true,
+  step: true,
+  stepName: true,
+  deploy: true,
+};
 const TRIGGER_FIELDS: NamesOf<FaultTrigger> = { client: true, event: true, count: true };
 const FAULTS_MAX = 10_000;
 
@@ -41,6 +50,42 @@ export function replayPlan(faults: readonly ReplayedFault[]): FaultPlan {
   };
 }
 
+/** Returns the plan of a test's own `replay`, which also compares the steps with their recorded names. */
+export function verifiedReplayPlan(faults: readonly PlannedFault[]): FaultPlan {
+  let hasWarned = false;
+  return (injector) => {
+    const { atStep, atEvent } = replayPlan(faults)(injector);
+    const clientsWithCallbacks = new Set<string>();
+    const verify = (reached: ClientStep): void => {
+      const { client, count, place } = reached;
+      for (const { kind, stepName } of faults.filter(({ targets, step }) => targets[0] === client && step === count)) {
+        const [subject, name] = [`step ${count} of ${JSON.stringify(client)}`, nameOf(reached)];
+        if (stepName !== undefined && stepName !== name)
+          injector.cluster.warnings.staleReplay(`${subject} was "${stepName}", and is now "${name}" at ${place.text}`);
+        const mayBeOld = stepName === undefined && (kind === 'pauseClient' || kind === 'killClient');
+        if (!mayBeOld || !clientsWithCallbacks.has(client) || hasWarned) continue;
+        hasWarned = true;
+        // The replay may be correct, so this warning stays out of the report, on which tests assert.
+        process.emitWarning(
+          `explore: ${subject} follows a tracked callback, so its number may have changed since release 0.4.0. If the ` +
+            `fault of replay belongs at ${place.text}, add stepName: '${name}' to it`,
+          'QuorateWarning',
+        );
+      }
+      if (reached.hasCallback === true) clientsWithCallbacks.add(client);
+      atStep?.(reached);
+    };
+    return { atEvent, atStep: atStep && verify };
+  };
+}
+
+/** Returns the faults of a replay that are not among the `hits` of its run. */
+export function missedFaults(replay: readonly PlannedFault[], hits: readonly PlannedFault[]): readonly PlannedFault[] {
+  const keyOf = ({ stepName: _name, ...fault }: PlannedFault): string => formatFault(fault);
+  const keys = new Set(hits.map(keyOf));
+  return replay.filter((fault) => !keys.has(keyOf(fault)));
+}
+
 export function checkReplay(faults: readonly Fault[]): void {
   if (!Array.isArray(faults)) throw invalid('replay must be a list of faults', faults);
   checkInteger('the number of faults in replay', faults.length, 0, FAULTS_MAX);
@@ -50,7 +95,7 @@ export function checkReplay(faults: readonly Fault[]): void {
 function checkFault(fault: Fault): void {
   if (typeof fault !== 'object' || fault === null) throw invalid('a fault must be an object', fault);
   checkOptions(DEFAULT_POLICY, 'a fault', fault, FAULT_FIELDS, rejectAll);
-  const { kind, targets, duration, at, step, deploy } = fault;
+  const { kind, targets, duration, at, step, stepName, deploy } = fault;
   if (!FAULT_KINDS.includes(kind)) throw invalid(`a fault's kind must be one of ${FAULT_KINDS.join(', ')}`, kind);
   if (!Array.isArray(targets) || targets.length === 0 || targets.some((name) => typeof name !== 'string'))
     throw invalid("a fault's targets must be a list of names", targets);
@@ -61,6 +106,8 @@ function checkFault(fault: Fault): void {
     if (at !== 0) throw invalid('a fault at a step must have at: 0', at);
     if (!STEP_KINDS.includes(kind)) throw invalid(`a fault at a step must be one of ${STEP_KINDS.join(', ')}`, kind);
   }
+  if (stepName !== undefined && typeof stepName !== 'string')
+    throw invalid("a fault's stepName must be a string", stepName);
   if (deploy !== undefined && (kind !== 'killClient' || !['stopFirst', 'startFirst'].includes(deploy)))
     throw invalid("a fault's deploy must be stopFirst or startFirst, and its kind killClient", deploy);
   if (typeof at !== 'object' || at === null) return void checkedSpan("a fault's time", at);
@@ -72,10 +119,13 @@ function checkFault(fault: Fault): void {
 
 /** Returns the fault as source code. */
 export function formatFault(fault: PlannedFault): string {
-  const { kind, targets, duration, at, step, deploy } = toPublic(fault);
+  const { kind, targets, duration, at, step, stepName, deploy } = toPublic(fault);
   const quote = (name: string): string => (/^[\w .:/-]*$/.test(name) ? `'${name}'` : JSON.stringify(name));
   const when =
     typeof at === 'number' ? at : `{ client: ${quote(at.client)}, event: '${at.event}', count: ${at.count} }`;
-  const rest = (step === undefined ? '' : `, step: ${step}`) + (deploy === undefined ? '' : `, deploy: '${deploy}'`);
+  const rest =
+    (step === undefined ? '' : `, step: ${step}`) +
+    (stepName === undefined ? '' : `, stepName: ${quote(stepName)}`) +
+    (deploy === undefined ? '' : `, deploy: '${deploy}'`);
   return `{ kind: '${kind}', targets: [${targets.map(quote).join(', ')}], duration: ${duration}, at: ${when}${rest} }`;
 }

@@ -74,7 +74,7 @@ function* withoutGroups(faults: readonly PlannedFault[], size: number): Generato
     yield [...faults.slice(0, Math.max(0, end - size)), ...faults.slice(end)];
 }
 
-function* atEarlyEvents({ step: _step, ...fault }: PlannedFault): Generator<PlannedFault> {
+function* atEarlyEvents({ step: _step, stepName: _name, ...fault }: PlannedFault): Generator<PlannedFault> {
   const { kind } = fault;
   const [client = ''] = fault.targets;
   const events: readonly FaultEvent[] = kind === 'dropReply' ? ['reply'] : ['grant', 'request'];

@@ -160,10 +160,11 @@ export class DependencyProxies {
     const { process, steps } = currentInstance.getStore() ?? {};
     const last = args.at(-1);
     const callback = isNodeCallback(last) ? last : undefined;
+    const hasCallback = args.some(isCallback);
     // How a call with another kind of function reports a failure is unknown.
-    const canFail = callback !== undefined || !args.some(isCallback);
+    const canFail = callback !== undefined || !hasCallback;
     const isNested = this.#depth > 0;
-    const step = steps?.callStep({ mayBeSynchronous: true, canFail, isNested }, builtAt);
+    const step = steps?.callStep({ mayBeSynchronous: true, canFail, isNested, method: name, hasCallback }, builtAt);
     if (step !== undefined && !isNested) steps?.isInterruptedAt(step);
     if (steps?.takeFailure() === true) {
       this.#calls.abort(self);

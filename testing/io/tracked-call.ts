@@ -172,7 +172,7 @@ export class TrackedCall implements CallbackUser {
       if (steps === undefined || step === undefined) return deliver();
       // Postponing a call postpones the later calls of the same tick too, and a synchronous one must return its result.
       const call = this.#synchronousCalls.count === count && step.isNested !== true ? step : undefined;
-      steps.take({ kind: 'result', place: step.place, call }, () => {
+      steps.take({ kind: 'result', place: step.place, method: this.name, call }, () => {
         const fails = steps.takeFailure();
         if (fails) calls.abort(this.self);
         deliver(fails ? brokenConnection() : undefined);

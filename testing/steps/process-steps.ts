@@ -18,6 +18,10 @@ export interface Step {
   readonly isAfterCheck?: boolean;
   /** True for a call of a wrapped method, which can be postponed only if it returns a promise. */
   readonly mayBeSynchronous?: boolean;
+  /** The wrapped method of a call or a result. */
+  readonly method?: string;
+  /** True for a call to which the application has passed a function. */
+  readonly hasCallback?: boolean;
   /** False for a call that cannot fail before it starts. */
   readonly canFail?: boolean;
   /** True for a call in a callback that must return to its dependency. It is no step of its own, but has a result. */
@@ -29,6 +33,11 @@ export interface Step {
 /** Returns the error of a call that `explore` lets fail. */
 export function brokenConnection(): Error {
   return Object.assign(new Error('the connection to the dependency broke (simulated)'), { code: 'ECONNRESET' });
+}
+
+/** Returns the `stepName` of a fault. It has no line number, so that it survives unrelated edits. */
+export function nameOf({ kind, method = '' }: Step): string {
+  return method === '' ? kind : `${kind} of ${method}`;
 }
 
 export function canFail({ kind, canFail }: Step): boolean {
@@ -70,7 +79,10 @@ export class ProcessSteps {
   }
 
   /** Returns the step of a call that the application is making, or has prepared at `place`. */
-  callStep(facts: Pick<Step, 'mayBeSynchronous' | 'canFail' | 'isNested'>, place: Place = currentPlace()): Step {
+  callStep(
+    facts: Pick<Step, 'mayBeSynchronous' | 'canFail' | 'isNested' | 'method' | 'hasCallback'>,
+    place: Place = currentPlace(),
+  ): Step {
     return { kind: 'call', place, isAfterCheck: this.#check !== undefined, ...facts };
   }
 
