@@ -101,7 +101,7 @@ export interface ClientStats extends Omit<CallerStats, 'dropped'> {
 const CLOSE_MS = 5_000;
 /** Minimum time that `close` allows for revoking leases, even if running jobs used up its timeout. */
 const LEAVE_MS = 900;
-/** Without a `timeout`, the most time for revoking leases in an outage. It covers an election. */
+/** Without a finite `timeout`, the most time for revoking leases in an outage. It covers an election. */
 const OUTAGE_LEAVE_MS = 3_000;
 /** The most services whose registry one client uses. Each that it reads keeps a watch open. */
 const REGISTRIES_MAX = 1_000;
@@ -465,7 +465,7 @@ export class Client implements AsyncDisposable {
     this.#watches.close();
     this.#pool.close();
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
-    const isPatient = givenMs !== undefined || this.#deps.state() === 'connected';
+    const isPatient = Number.isFinite(givenMs) || this.#deps.state() === 'connected';
     const revokeMs = isPatient ? leftMs : Math.min(leftMs, OUTAGE_LEAVE_MS);
     const endAt = clock.now() + leftMs;
     await this.lease.revokeAll(revokeMs, () => caller.close(Math.max(0, endAt - clock.now())), isPatient);

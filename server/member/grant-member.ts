@@ -22,7 +22,7 @@ import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
 import { type AwaitRequest, GrantSubscriptions, hasHappened, isFresh, isWanted } from './grant-subscriptions.js';
-import { isCrowded, Withdrawals } from './withdrawals.js';
+import { Withdrawals } from './withdrawals.js';
 import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type MemberDeps, Requests, unwrapResult } from './requests.js';
@@ -195,9 +195,9 @@ export class NodeGrantMember {
     return bytes > GRANT_VALUES_BYTES_MAX ? undefined : { header: this.header(), kvs, more: false, count: kvs.length };
   }
 
-  /** Returns whether the acquire request `attempt` is in a long queue. Reads local state. */
-  isCrowded(attempt: string): boolean {
-    return isCrowded(this.#node.machine.grants, attempt);
+  /** Records that the acquire request `attempt` has started to wait, and returns whether its queue is long. */
+  joinsCrowd(attempt: string): boolean {
+    return this.#withdrawals.joined(this.#node.machine.grants, attempt, this.#clock.now());
   }
 
   /** Decides whether the acquire request `attempt` stays, although its client has offered to withdraw it. */

@@ -63,6 +63,12 @@ describe('a callback of a tracked call', () => {
     expect(await finish(cluster, 'a', main)).toEqual([true, true]);
   });
 
+  it('receives the transaction of an async method as a tracked object', async () => {
+    const transaction = new Invoice();
+    const { cluster, fake } = await tracked({ within: async (work: Listener) => work(transaction) });
+    expect(await finish(cluster, 'a', () => fake.within((one) => one === transaction))).toBe(false);
+  });
+
   it('is not rejected by a kill if the dependency does not await it', async () => {
     const { cluster, fake } = await tracked({ map: (visitor: Listener) => [visitor()] });
     const errors: unknown[] = [];

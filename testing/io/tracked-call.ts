@@ -213,8 +213,8 @@ export class TrackedCall implements CallbackUser {
       return onCallback((...given) => this.#guard(call, given), args);
     // The call was slow, and no registration of a listener.
     if (onCallback !== undefined && args.length > 1 && args[0] === null) listenerPlaces.clear();
-    const mayBeConnection =
-      this.form === 'promise' || (this.form === 'starting' && types.isAsyncFunction(callback)) || isErrorFirst(args);
+    const isAsync = (): boolean => [callback, Reflect.get(Object(this.self), this.name)].some(types.isAsyncFunction);
+    const mayBeConnection = this.form === 'promise' || (this.form === 'starting' && isAsync()) || isErrorFirst(args);
     const run = (): unknown => unwrap(callBack(() => call(...args.map((arg) => wrapArgument(arg, mayBeConnection)))));
     const process = instance?.process;
     if (this.form === 'callback') return void this.#repeated.push(run);

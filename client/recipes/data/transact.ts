@@ -16,7 +16,9 @@ import type { RangeResult } from '../../wire/kv-responses.js';
 
 /** The most keys that one attempt may read, and write. No member accepts more, and `--max-txn-ops` is usually lower. */
 const KEYS_MAX = 65_536;
-/** With up to this many reads, a failed commit reports which key has changed. */
+/** A function that takes longer passes its turn on, because it may be waiting for a later update of its key. */
+const TURN_MS = 250;
+/** A failed commit reads the revisions of this many keys, to find the contended one. */
 const PROBES_MAX = 16;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
@@ -34,7 +36,7 @@ export class Transaction {
   #isOver = false;
   /** @internal Whether a read failed because the snapshot was compacted while the function ran. */
   isCompacted = false;
-  /** @internal The first key that has made the commit fail. */
+  /** @internal A key that this attempt would have written, and another has changed first. */
   conflict: Buffer | undefined;
 
   /** @internal */
@@ -101,14 +103,13 @@ export class Transaction {
     if (this.#writes.size === 0) return this.#required.size === 0 || (await txn.commit(this.#left())).ok;
     const ops = [...this.#writes.values()].map(({ op }) => op);
     const unchanged = reads.map(({ key, at = NO_REVISION }) => cmp(key).modRevision.equals(at));
-    const probes = reads.length > 1 && reads.length <= PROBES_MAX ? reads.map(({ key }) => probe(key)) : [];
+    const updated = reads.filter(({ key }) => this.#writes.has(key.toString('latin1'))).slice(0, PROBES_MAX);
     const { ok, results } = await txn
       .if(...unchanged)
       .then(...ops)
-      .else(...probes)
+      .else(...updated.map(({ key }) => probe(key)))
       .commit(this.#left());
-    if (!ok)
-      this.conflict = (reads.find(({ at }, index) => results[index]?.entries[0]?.modRevision !== at) ?? reads[0])?.key;
+    if (!ok) this.conflict = updated.find(({ at }, index) => results[index]?.entries[0]?.modRevision !== at)?.key;
     return ok;
   }
 
@@ -151,24 +152,34 @@ export async function transact<Result>(
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const { signal, timeout = deps.timeoutMs } = options;
   const left = timeLeft(deps.clock, { signal, timeout }, 1);
-  const repeat = async (body: typeof run): Promise<Result> => {
+  const repeat = async (passTurn?: () => void): Promise<Result> => {
     for (let attempts = 1; ; attempts += 1) {
       const transaction = new Transaction(deps, left);
+      const timer = passTurn && deps.clock.setTimer(passTurn, TURN_MS);
       try {
-        const running = runCallback(() => body(transaction));
+        const running = runCallback(() =>
+          passTurn ? changing.run(transaction, () => run(transaction)) : run(transaction),
+        );
         const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(
-          () => transaction.end(),
+          () => {
+            timer?.cancel();
+            transaction.end();
+          },
         );
         if (await transaction.commit()) return result;
       } catch (error) {
         if (!transaction.isCompacted) throw error;
       }
       await pauseAfterConflict(deps, attempts, left());
-      if (body === run && transaction.conflict !== undefined)
-        return deps.kv.inTurn(transaction.conflict, () => repeat((own) => changing.run(own, () => run(own))), left());
+      if (passTurn === undefined && transaction.conflict !== undefined) return repeatInTurn(transaction.conflict);
     }
   };
-  return repeat(run);
+  const repeatInTurn = (key: Buffer): Promise<Result> =>
+    new Promise((resolve, reject) => {
+      const turn = (): Promise<void> => new Promise((pass) => void repeat(pass).then(resolve, reject).then(pass));
+      deps.kv.inTurn(key, turn, left()).catch(reject);
+    });
+  return repeat();
 }
 
 function probe(key: Buffer): Op<RangeResult> {

@@ -11,7 +11,7 @@ import type { RunningTasks, Task } from './running-tasks.js';
 import { stopReason } from './stopping.js';
 
 /** A callback may start to await a promise at any time, and no event reports that. */
-const CHECK_MS = 20;
+const CHECK_MS = { closing: 20, closed: 1_000 } as const;
 
 /** Awaited by a loop of the application that `close` has ended. `isLeft` reports that the application has ended it too. */
 export type EndLoop = (isLeft: () => boolean) => Promise<void>;
@@ -50,20 +50,19 @@ export class Closing {
   }
 
   /**
-   * Throws CLOSED if work that would be recorded as done awaits the loop, or outlasts `close`. A loop that such work has
-   * started in the background ends after that work, without an error.
+   * Throws CLOSED if work that would be recorded as done awaits the loop. A loop that such work may only have started in the
+   * background stays pending until that work has ended, because an error would be an unhandled rejection.
    */
   readonly endLoop: EndLoop = async (isLeft) => {
     const isRecorded = (task: Task): boolean => task.isRecorded === true;
     const isInWork = (): boolean => this.hasBegun && !isLeft() && this.#deps.tasks.enclosing().some(isRecorded);
-    await this.#untilAwaited(isInWork, isRecorded);
-    if (isInWork()) throw stopReason('the client is closing');
+    if ((await this.#untilAwaited(isInWork, isRecorded)).length > 0) throw stopReason('the client is closing');
   };
 
   async #waitInCallback(isFirst: boolean): Promise<void> {
     const { tasks, caller } = this.#deps;
     const awaiting = await this.#untilAwaited(
-      () => tasks.callers().length > 0,
+      () => this.#state === 'closing' && tasks.callers().length > 0,
       (task) => tasks.has(task),
     );
     if (awaiting.length > 0 && (!isFirst || awaiting.some(({ keepsClientOpen }) => keepsClientOpen))) {
@@ -75,14 +74,15 @@ export class Closing {
     return this.#closed.promise;
   }
 
-  /** Returns the selected tasks as soon as one awaits this call. Returns none once `isNeeded` fails or the client is closed. */
+  /** Returns the selected tasks as soon as one awaits this call. Returns none once `isNeeded` fails. */
   async #untilAwaited(isNeeded: () => boolean, isSelected: (task: Task) => boolean): Promise<readonly Task[]> {
     const { tasks, clock } = this.#deps;
     if (isNeeded()) await new Promise<void>((resolve) => clock.defer(resolve));
-    while (this.#state === 'closing' && isNeeded()) {
+    while (isNeeded()) {
       const awaiting = tasks.awaiting().filter(isSelected);
       if (awaiting.length > 0) return awaiting;
-      await waitAtMost(clock, CHECK_MS, this.#closed.promise);
+      if (this.#state === 'closing') await waitAtMost(clock, CHECK_MS.closing, this.#closed.promise);
+      else await new Promise<void>((resolve) => clock.setTimer(resolve, CHECK_MS.closed, { unref: true }));
     }
     return [];
   }

@@ -31,7 +31,7 @@ export interface SessionRequestsDeps {
   readonly member: Pick<Member, 'txn'>;
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'timeToLive'>;
   readonly sessions: SessionMember;
-  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values' | 'isCrowded' | 'keeps'>;
+  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values' | 'joinsCrowd' | 'keeps'>;
   readonly limits: KvLimits;
 }
 
@@ -186,7 +186,7 @@ export class SessionRequests {
     value.holder = this.#deps.grants.blockingHolder(attempt, options);
     if (!subscribes || answer.place === 0) return small({ $case: 'grantAcquire', value });
     value.subscribed = true;
-    if (this.#deps.grants.isCrowded(attempt)) value.crowded = true;
+    if (this.#deps.grants.joinsCrowd(attempt)) value.crowded = true;
     return small(
       { $case: 'grantAcquire', value },
       { attempt, name: names[0] ?? '', change: answer.change, until: 'granted', keys },

@@ -58,6 +58,21 @@ describe('a popular lock', () => {
     expect(await cluster.advanceUntil(Promise.all(calls))).toHaveLength(8);
   });
 
+  it.each(['a burst for a semaphore', 'a stream of readers'])('lets %s keep its whole timeout', async (kind) => {
+    const { cluster, sleep, other, clientOf } = await start();
+    const isBurst = kind.includes('burst');
+    const hold = (client: Client, mode: 'shared' | 'exclusive', body: () => unknown) =>
+      isBurst
+        ? client.semaphore('x', { permits: 15 }).run(body, { timeout, weight: mode === 'shared' ? 1 : 15 })
+        : client.locks.request('x', { timeout, mode }, body);
+    const calls = [hold(other, 'exclusive', () => sleep(410))];
+    for (let call = 0; call < 45; call += 1) {
+      calls.push(hold(clientOf(call), 'shared', noop));
+      if (!isBurst && call > 30) await advanceExactly(cluster, 10);
+    }
+    expect(await cluster.advanceUntil(Promise.all(calls))).toHaveLength(46);
+  });
+
   it('warns once if its waiters time out through a signal', async () => {
     const cluster = await startCluster();
     const warnings: string[] = [];
@@ -94,6 +109,33 @@ it('the transactions of a client take turns on the key that has conflicted, also
     });
   expect(await countCommands(cluster, 0, () => Promise.all(Array.from({ length: 200 }, increment)))).toBeLessThan(410);
   expect((await client.kv.get('total'))?.text()).toBe('200');
+});
+
+it('transactions do not take turns on a key that they only read', async () => {
+  const { cluster, client, other, sleep } = await startWithClients();
+  const calls = Array.from({ length: 100 }, (_, call) =>
+    client.transact((tx) =>
+      tx
+        .get('rate')
+        .then(() => sleep(100))
+        .then(() => tx.put(`own/${call}`, '')),
+    ),
+  );
+  await advanceExactly(cluster, 50);
+  await other.kv.put('rate', '2');
+  expect(await cluster.advanceUntil(Promise.all(calls), { timeLimit: 500 })).toHaveLength(100);
+});
+
+it('a transaction that waits for an update of its key passes its turn on', async () => {
+  const { cluster, client, other, sleep } = await startWithClients();
+  const updated = sleep(200).then(() => client.kv.update('k', () => 'updated'));
+  const running = client.transact(async (tx) => {
+    const entry = await tx.get('k');
+    await (entry === null ? other.kv.put('k', 'first') : updated);
+    tx.put('k', 'last');
+    return entry?.text();
+  });
+  expect(await cluster.advanceUntil(running, { timeLimit: 1_000 })).toBe('updated');
 });
 
 it('a short client timeout does not cut off the requests of a call with its own timeout', async () => {

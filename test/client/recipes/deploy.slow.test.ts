@@ -1,7 +1,7 @@
 /** The effects of `client.close` on running work. `close-table.long.test.ts` has the cases with real processes. */
 import { describe, expect, it } from 'vitest';
 import { type Client, isLockLost, put, type QuorateError } from '../../../client/index.js';
-import { aborted, startWithClients } from '../fixture.js';
+import { aborted, never, startWithClients } from '../fixture.js';
 import { dataRows } from './contract/data-rows.js';
 import { lockRows } from './contract/lock-rows.js';
 import { noop, numberSchema, type Owner } from './contract/row.js';
@@ -47,6 +47,7 @@ describe.each(Object.entries(LOOPS))('a loop over %s that client.close interrupt
   it('ends in a job that has passed its stopSignal, or does not await the loop', async () => {
     expect(await endIn('queue', (loop, { stopSignal }) => loop({ signal: stopSignal }))).toBe('ended');
     expect(await endIn('queue', (loop, { stopSignal }) => (void loop(), aborted(stopSignal)))).toBe('ended');
+    expect(await endIn('queue', (loop) => (void loop(), never()))).toBe('still running');
   });
 });
 

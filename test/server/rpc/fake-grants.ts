@@ -12,7 +12,7 @@ export const NO_GRANTS: GrantMember = {
   force: unexpected,
   subscribe: unexpected,
   nameCount: unexpected,
-  isCrowded: unexpected,
+  joinsCrowd: unexpected,
   keeps: unexpected,
   granted: unexpected,
   blockingHolder: unexpected,

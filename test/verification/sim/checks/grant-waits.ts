@@ -76,8 +76,8 @@ export class GrantWaits implements GrantMember {
   nameCount(attempt: string): number {
     return this.#deps.grants.nameCount(attempt);
   }
-  isCrowded(attempt: string): boolean {
-    return this.#deps.grants.isCrowded(attempt);
+  joinsCrowd(attempt: string): boolean {
+    return this.#deps.grants.joinsCrowd(attempt);
   }
   keeps(attempt: string): boolean {
     return this.#deps.grants.keeps(attempt);

@@ -486,7 +486,7 @@ export class World {
       electionMs: this.plan.electionMs,
     });
     if (ignoresCrowds(this.plan.seed, id))
-      Object.assign(services.grants, { isCrowded: () => false, keeps: () => false });
+      Object.assign(services.grants, { joinsCrowd: () => false, keeps: () => false });
     const { leases, sessions: memberSessions, auth } = services;
     const renewing = (lease: bigint): (() => void) => this.checks.leases?.renewing(id, lease) ?? (() => undefined);
     const leaseEndpoint = new LeaseEndpoint({ kvEndpoint, leases, renewing });
