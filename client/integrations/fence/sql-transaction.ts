@@ -6,7 +6,7 @@ import { outcomeUnknown } from './claim.js';
 
 const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'] as const;
 
-export type IsolationLevel = (typeof ISOLATION_LEVELS)[number];
+export type IsolationLevel = 'read uncommitted' | 'read committed' | 'repeatable read' | 'serializable';
 
 /** The options of `fenced`. */
 export interface FencedTransactionOptions {

@@ -320,8 +320,11 @@ class Client implements Transport {
   connect(address: string): Connection {
     const own = new WeakSet<Stream>();
     return {
-      unary: () => {
-        throw new Error('simulated SDK clients do not support unary calls');
+      unary: (_method, _request, _options, done) => {
+        queueMicrotask(() =>
+          done({ name: 'UNAVAILABLE', text: 'unary calls are not simulated', wasSent: false }, undefined),
+        );
+        return () => undefined;
       },
       stream: (method, metadata, handler) => {
         const stream = this.#stream(address, method, metadata, handler);
