@@ -9,7 +9,9 @@ export const OVERLOAD_MUTANTS: readonly FocusedMutant[] = [
     name: 'overload: requests in flight are not limited',
     focus: overloadWith({ load: 3 }),
     hazard: 'Nearly all calls time out during a traffic peak.',
-    replacements: [{ file: LOAD, find: 'return this.#limit;', replace: 'return Infinity;' }],
+    replacements: [
+      { file: LOAD, find: 'this.#limit = Math.ceil(rate * this.#targetMs) + SPARE_REQUESTS;', replace: '' },
+    ],
   },
   {
     name: 'overload: dropped request is sent',
