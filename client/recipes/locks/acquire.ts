@@ -348,13 +348,8 @@ async function queued(
   const [name] = spec.names;
   if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
   tracer?.waitsFor(place.holder);
-  const fields = {
-    attempt: id,
-    name,
-    change: place.change,
-    until: 'granted',
-    read: storedKeys(deps, attempt),
-  } as const;
+  const read = storedKeys(deps, attempt);
+  const fields = { attempt: id, name, change: place.change, until: 'granted', read } as const;
   const wait = (options: CallOptions): Promise<AwaitResponse | undefined> =>
     awaitEvent(deps, fields, { notice: place.notice, tracer, ...options });
   const onWithdrawn = (): void => void (attempt.mayExist = false);

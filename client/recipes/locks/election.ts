@@ -65,10 +65,11 @@ export class Term {
   get signal(): AbortSignal {
     return this.#ending.signal;
   }
-  /** Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. */
-  get lostSignal(): AbortSignal {
-    return this.#grant.signal;
-  }
+  /**
+   * Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. Always set;
+   * optional so that older fakes compile.
+   */
+  declare readonly lostSignal?: AbortSignal;
   /**
    * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
    * `lead` aborts. In that case the term lasts until the callback has returned, unless `forceResign` is set.
@@ -116,6 +117,11 @@ export class Term {
   }
   static {
     printAsJson(Term);
+    Object.defineProperty(Term.prototype, 'lostSignal', {
+      get(this: Term): AbortSignal {
+        return this.#grant.signal;
+      },
+    });
   }
   /** @internal Aborts `stopSignal`. */
   requestStop(reason: unknown): void {

@@ -108,7 +108,7 @@ export class Grant implements AsyncDisposable {
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     if (args.startsLater !== true) this.start();
     this.#forgetLease = onAbort(this.#lease.signal, () => {
-      const isOutlasted = this.#fate.startsWith('releasing') && this.#withoutResponse === 'provedByLease';
+      const isOutlasted = this.#fate.startsWith('releasing') && this.#hasProof;
       this.#on(isOutlasted ? 'provedByLease' : 'leaseEnded', this.#leaseLoss);
     });
   }
@@ -376,8 +376,12 @@ export class Grant implements AsyncDisposable {
     return this.#fate.startsWith('committing') || this.#fate.startsWith('releasing');
   }
 
+  get #hasProof(): boolean {
+    return !this.#wasFenced && this.#isProved?.() === true;
+  }
+
   get #withoutResponse(): FateEvent {
-    return !this.#wasFenced && this.#isProved?.() === true ? 'provedByLease' : 'unanswered';
+    return this.#hasProof ? 'provedByLease' : 'unanswered';
   }
 
   get #lease(): Lease {
@@ -422,7 +426,7 @@ export class Grant implements AsyncDisposable {
     this.#isProved = this.#lease.proveAlive();
     // A handover can fail, and then the holder continues.
     if (to === '') this.#setDelay(0);
-    const mayCache = to === '' && state === 'held' && transition(this.#fate, 'cache') !== undefined && this.#isProved();
+    const mayCache = to === '' && state === 'held' && transition(this.#fate, 'cache') !== undefined && this.#hasProof;
     this.#on(mayCache && keep?.(this.#args) === true ? 'cache' : 'release');
     if (!this.#isPending) return true;
     this.#reportOver();

@@ -44,6 +44,7 @@ export class GrantWorld {
     isExpiredInTxn: false,
     isGoneReported: false,
     isSuspect: false,
+    wasFenced: false,
     /** The last renewal is within the grace period of `releaseOnDisconnect`. */
     isFresh: false,
     /** The lease proved the lock when the holder began to give it up. */
@@ -269,14 +270,14 @@ export class GrantWorld {
   }
 
   #fence(guards: Grant['guards'] | undefined): void {
-    if (guards === undefined) this.facts.isSuspect = true;
+    if (guards === undefined) this.facts.isSuspect = this.facts.wasFenced = true;
     else this.facts.loss = 'evicted';
     this.#grant.onFenced(guards, this.#caller as never);
   }
 
   #beginLeaving(mayCache: boolean): void {
     if (!this.#isHeld) return;
-    this.facts.wasProved = !this.#variant.isBound || this.facts.isFresh;
+    this.facts.wasProved = !this.facts.wasFenced && (!this.#variant.isBound || this.facts.isFresh);
     if (mayCache) this.#expectCache();
   }
 

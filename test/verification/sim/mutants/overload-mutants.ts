@@ -27,7 +27,7 @@ export const OVERLOAD_MUTANTS: readonly FocusedMutant[] = [
   },
   {
     name: 'crowd: waiter uses its lock after a withdrawal',
-    focus: crowdWith({ fault: 'slow disks', oldMembers: 0, isSpread: true }),
+    focus: crowdWith({ fault: 'leader transfer', oldMembers: 2, isSpread: false }),
     hazard: 'Two callbacks run under one lock.',
     replacements: [
       {
@@ -43,7 +43,7 @@ export const OVERLOAD_MUTANTS: readonly FocusedMutant[] = [
     hazard: 'A popular lock passes from one withdrawn waiter to the next.',
     replacements: [
       {
-        file: 'server/member/grant-member.ts',
+        file: 'member/grant-member.ts',
         find: 'return this.#withdrawals.keeps(',
         replace: 'return false && this.#withdrawals.keeps(',
       },
