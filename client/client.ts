@@ -318,6 +318,7 @@ export class Client implements AsyncDisposable {
   /**
    * Runs `run` as a serializable transaction over several keys, and returns its result. If another client changes a key
    * that `run` has read, `run` is called again, so it must have no other side effects. The timeout covers all attempts.
+   * After a conflict on a key that they write, a client's transactions take turns with its other updates of that key.
    *
    * @example
    * ```ts

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import { useMembers } from '../harness/etcd.js';
 import { numberSchema } from './recipes/contract/row.js';
@@ -39,7 +39,8 @@ describe('client.close in a real process', () => {
     expect(stdout).toBe(isAwaited ? closed + (isCutOff ? '' : 'returned\n') : `returned\n${closed}`);
     if (!isAwaited || isCutOff) expect(stderr).not.toContain('rejected with GRANT_LOST');
 
-    await using client = await connect(endpoint, { namespace });
+    const client = await connect(endpoint, { namespace });
+    onTestFinished(() => client.close());
     expect(await client.kv.get('pending')).not.toBeNull();
     expect((await client.kv.get('presence')) !== null).toBe(staysOpen && isCutOff);
     expect(await client.locks.query()).toMatchObject({ held: [] });
