@@ -459,7 +459,7 @@ export class Client implements AsyncDisposable {
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));
     // A callback may be inside a watch loop, latch or barrier, which must end for it to return. Mirrors keep working.
-    this.#watches.close('recipe');
+    this.#watches.close({ except: 'recipe' });
     this.schedules.close();
     await waitAtMost(clock, timeoutMs, this.#tasks.stopAll());
     this.#watches.refuseNew();

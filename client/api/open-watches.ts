@@ -41,7 +41,7 @@ export class OpenWatches {
   }
 
   /** Ends the open watches, except those of one kind of reader. */
-  close(except?: WatchReader): void {
+  close({ except }: { readonly except?: WatchReader } = {}): void {
     for (const [watch, reader] of this.#readers) if (reader !== except) watch.interrupt();
   }
 }

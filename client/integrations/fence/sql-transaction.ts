@@ -1,7 +1,7 @@
 /** The driver-independent transaction interface that `fenced` uses. */
-import { inspect } from 'node:util';
+import { invalid } from '../../core/numbers.js';
 import { findUnknownOptions, rejectAll } from '../../core/option-names.js';
-import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
+import type { QuorateError } from '../../core/quorate-error.js';
 import { outcomeUnknown } from './claim.js';
 
 const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'] as const;
@@ -17,11 +17,11 @@ export interface FencedTransactionOptions {
 /** Validates the options. The result is a fixed SQL keyword, so a statement can safely include it. */
 export function isolationLevelOf(options: FencedTransactionOptions): IsolationLevel | undefined {
   if (typeof options !== 'object' || options === null)
-    throw invalidArgument(`the options of fenced must be an object, not ${inspect(options)}`);
+    throw invalid('the options of fenced must be an object', options);
   findUnknownOptions('fenced', options, { isolationLevel: true }, rejectAll);
   const level = options.isolationLevel;
   if (level === undefined || ISOLATION_LEVELS.includes(level)) return level;
-  throw invalidArgument(`isolationLevel must be one of '${ISOLATION_LEVELS.join("', '")}', not ${inspect(level)}`);
+  throw invalid(`isolationLevel must be one of '${ISOLATION_LEVELS.join("', '")}'`, level);
 }
 
 /** Call `begin`, `claim`, the user's callback, `assertOpen` and `commit` in this order, or `rollback` at any point. */

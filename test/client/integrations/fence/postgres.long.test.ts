@@ -96,7 +96,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
 
   it.each([
     [{ isolationLevel: 'serializable; SELECT 1' }, 'serializable; SELECT 1'],
-    [{ isolationLevel: 4n }, '4n'],
+    [{ isolationLevel: 4n }, 'not 4'],
     [{ isolation: 'serializable' }, 'has no option'],
     ['snapshot', 'snapshot'],
     [null, 'null'],
