@@ -18,6 +18,8 @@ const TARGETS = [
   { factor: 3, goodput: 0.9 },
   { factor: 10, goodput: 0.7 },
 ] as const;
+/** The members of a new cluster compile their code during the first load. */
+const WARM_UP = { perSecond: 500, seconds: 30 } as const;
 const CAPACITY_MS = 2_000;
 /** The queue fills during this time, which does not count. */
 const ONSET_MS = 1_000;
@@ -36,6 +38,7 @@ interface LockClient {
 
 interface System extends Pick<Contender, 'name' | 'isSubject'> {
   readonly endpoint: string;
+  readonly warmUpSeconds?: number;
   open(endpoint: string): Promise<LockClient>;
 }
 
@@ -58,8 +61,7 @@ export async function runPopularLock(
       for (const system of systems) {
         const endpoint = ms === 0 ? system.endpoint : await network.detour(system.endpoint);
         const clients = await Promise.all(Array.from({ length: CLIENTS }, () => system.open(endpoint)));
-        // The first flood warms up the code.
-        if (ms === 0) await flood(clients, 500, settings);
+        if (ms === 0) await flood(clients, WARM_UP.perSecond, { ...settings, seconds: system.warmUpSeconds ?? 1 });
         const capacity = await saturate(clients);
         const row = [system.name, `${ms} ms`, capacity.toFixed(0)];
         for (const { factor, goodput } of TARGETS) {
@@ -129,7 +131,10 @@ function systemOf({ name, isSubject, target }: Contender): System {
     const client = await (await importSdk(target)).connect(endpoint, { logger: SILENT });
     return { hold: (timeout, body) => client.locks.request('popular', { timeout }, body), close: () => client.close() };
   };
-  return { name, isSubject, endpoint: target.endpoint, open: target.program === 'redis' ? openRedis : openQuorate };
+  const system = { name, isSubject, endpoint: target.endpoint };
+  return target.program === 'redis'
+    ? { ...system, open: openRedis }
+    : { ...system, open: openQuorate, warmUpSeconds: WARM_UP.seconds };
 }
 
 async function openRedis(endpoint: string): Promise<LockClient> {
@@ -157,7 +162,8 @@ async function openPostgres(endpoint: string): Promise<LockClient> {
       const connection = await pool.connect();
       try {
         const leftMs = Math.floor(deadline - performance.now());
-        if (leftMs < 1) return;
+        // Otherwise, the pool's queue would pass on only calls that are about to time out.
+        if (leftMs < timeout / 2) return;
         await connection.query(`SET lock_timeout = ${leftMs}; SELECT pg_advisory_lock(1)`);
         await body();
         await connection.query('SELECT pg_advisory_unlock_all()');
