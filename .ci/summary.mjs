@@ -5,7 +5,7 @@
  * A failed step counts as one failure unless its report has failures. Each failure is repeated here with the start of
  * its message, because CI systems often keep only the end of a long log.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 
@@ -44,12 +44,13 @@ function resultsIn(report) {
 console.log('\n=== summary');
 let passed = 0;
 let failed = 0;
+const messages = [];
 const unexplained = new Set(failedSteps);
 for (const report of readdirSync(folder).filter((name) => name.endsWith('.json'))) {
   const run = report.replace('.json', '');
   const results = resultsIn(join(folder, report));
   const failures = results.filter(({ status }) => status === 'failed');
-  for (const result of failures) console.log(`failed: ${named(result)}\n${beginning(result.message)}`);
+  for (const result of failures) messages.push(`failed: ${named(result)}\n${beginning(result.message)}`);
   for (const result of results) {
     if (!['passed', 'failed'].includes(result.status)) console.log(`skipped: ${named(result)}`);
   }
@@ -57,6 +58,9 @@ for (const report of readdirSync(folder).filter((name) => name.endsWith('.json')
   failed += failures.length;
   if (failures.length > 0) unexplained.delete(run);
 }
+for (const message of messages) console.log(message);
+const crashes = join(folder, 'crashes.txt');
+if (existsSync(crashes)) console.log(beginning(readFileSync(crashes, 'utf8')));
 for (const step of unexplained) console.log(`failed: step ${step}`);
 failed += unexplained.size;
 

@@ -61,3 +61,17 @@ it('the CI summary fails for a failed CI step that has no failed test', async ()
   expect(lines).toContain('failed: step lint');
   expect(lines.at(-1)).toBe('1 passed, 2 failed');
 });
+
+it('the CI summary names the file and the signal of a worker that has died', async () => {
+  await writeFile(join(folder, 'a.test.js'), "it('dies', () => process.kill(process.pid, 'SIGKILL'));");
+  const args = [
+    join(ci, '../node_modules/vitest/vitest.mjs'),
+    'run',
+    '--globals',
+    `--reporter=${ci}/crash-reporter.mjs`,
+  ];
+  const env = { QUORATE_CRASH_LOG: join(folder, 'crashes.txt') };
+  await new Promise((done) => execFile(process.execPath, args, { cwd: folder, env }, done));
+  const { lines } = await summarize(folder, 'gate');
+  expect(lines).toEqual(expect.arrayContaining(['  a worker exited with SIGKILL', '  a.test.js did not finish']));
+});
