@@ -201,7 +201,7 @@ export interface Fault {
    * tracked call fail with ECONNRESET.
    */
   readonly step?: number;
-  /** What that step was, such as `call of query` or `timer`. A replay warns if the step has become another one. */
+  /** The name of the step, such as `call of query` or `timer`. A replay warns if the name differs. */
   readonly stepName?: string;
   /**
    * Turns `killClient` into a deploy. With `stopFirst`, the successor starts `duration` ms after the old process has shut
