@@ -8,12 +8,14 @@ import type { CronJob } from './recipes/cron/run.js';
 import type { Schedule } from './recipes/cron/schedule.js';
 import { Schedules } from './recipes/cron/schedules.js';
 import type { CronOptions } from './recipes/cron/spec.js';
+import type { DroppedCalls } from './calls/dropped-calls.js';
 import type { Admission } from './recipes/runtime/admission.js';
 import { Barrier } from './recipes/locks/barrier.js';
 import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';
 import { Election } from './recipes/locks/election.js';
 import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
+import { CrowdLimits } from './recipes/locks/crowd-limits.js';
 import { Latch } from './recipes/locks/latch.js';
 import { Mirror, type MirrorOptions } from './recipes/data/mirror.js';
 import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/once.js';
@@ -67,6 +69,7 @@ export interface ClientDeps extends LeaseDeps {
   readonly waitForOwnLocks?: boolean | undefined;
   readonly notices: GrantNotices;
   readonly admission: Admission;
+  readonly dropped: DroppedCalls;
   readonly openWatch: WatchDeps['open'];
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
   readonly board: StatusEmitter;
@@ -155,6 +158,7 @@ export class Client implements AsyncDisposable {
       pool: this.#pool,
       order: new RequestOrder(deps.clock),
       cachedLocks: { count: 0 },
+      crowds: new CrowdLimits(deps.clock),
       observers: { count: 0 },
       tasks: this.#tasks,
       endLoop,

@@ -1,3 +1,4 @@
+import type { LoadControl } from '../core/load-control.js';
 import type { MemberRotation } from '../core/member-rotation.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
@@ -40,6 +41,7 @@ export interface ClientCaller extends Caller {
 
 /** The parts of a client that both kinds of Caller use. */
 export interface CallerOptions {
+  readonly load: LoadControl;
   readonly rotation: MemberRotation;
   readonly connectionTo: (address: string) => Connection;
   readonly tokens: Tokens;

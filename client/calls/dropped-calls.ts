@@ -18,10 +18,10 @@ interface DroppedDeps {
   readonly onDrop?: () => void;
 }
 
-export interface Drop {
+interface Drop {
   readonly deadlineAt: number;
   readonly signal?: AbortSignal | undefined;
-  readonly isLock: boolean;
+  readonly timeoutReason?: QuorateError['timeoutReason'];
   readonly reject: (error: QuorateError) => void;
 }
 
@@ -74,17 +74,23 @@ export class DroppedCalls {
     this.#deadlines.expireAll();
   }
 
-  #errorOf({ isLock }: Drop): QuorateError {
+  /** Calls `create`, whose errors have no stack if many calls have failed in this second. */
+  withFewStacks<Result>(create: () => Result): Result {
     const now = this.#deps.clock.now();
     if (now >= this.#stacks.until) this.#stacks = { count: 0, until: now + 1_000 };
     const { stackTraceLimit } = Error;
     // Unlike an assignment, this does not throw under `--frozen-intrinsics`.
     if (++this.#stacks.count > STACKS_PER_SECOND_MAX) Reflect.set(Error, 'stackTraceLimit', 0);
-    const timeoutReason = isLock ? 'unreachable' : undefined;
+    try {
+      return create();
+    } finally {
+      Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+    }
+  }
+
+  #errorOf({ timeoutReason }: Drop): QuorateError {
     const facts = { detail: DETAIL, outcome: 'notApplied', retryable: true, timeoutReason } as const;
-    const error = new QuorateError('DEADLINE_EXCEEDED', facts);
-    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-    return error;
+    return this.withFewStacks(() => new QuorateError('DEADLINE_EXCEEDED', facts));
   }
 
   #reject(entry: Entry, error: QuorateError): void {
@@ -93,8 +99,4 @@ export class DroppedCalls {
     entry.forget?.();
     entry.drop.reject(error);
   }
-}
-
-export function isDropError({ detail }: QuorateError): boolean {
-  return detail === DETAIL;
 }

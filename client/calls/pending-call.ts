@@ -2,6 +2,7 @@
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
 import { UINT32_MAX } from '../core/numbers.js';
 import type { Revision } from '../core/ids.js';
+import type { LoadKind } from '../core/load-control.js';
 import type { Outcome } from '../core/outcome.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { LedgerEntry } from '../core/session-ledger.js';
@@ -21,9 +22,8 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly isWrite: boolean;
   override readonly isLongPoll: boolean;
   override readonly isLowPriority: boolean;
-  /** Whether the request is a step of a lock call. Its timeout is then not the application's. */
-  readonly isLockStep: boolean;
-  readonly isContinuation: boolean;
+  /** Undefined for a step of a lock call, which is dropped as a whole or not at all. */
+  readonly loadKind: LoadKind | undefined;
   readonly isOptional: boolean;
   frameBytesMax: number;
   decode: Request<unknown>['decode'];
@@ -41,7 +41,6 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly #reject: (error: QuorateError) => void;
   readonly #trace: CallTrace | undefined;
   #fallback: Fallback<unknown> | undefined;
-  #signal: AbortSignal | undefined;
   #forgetSignal: (() => void) | undefined;
 
   constructor(
@@ -55,8 +54,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.isWrite = request.isWrite;
     this.isLongPoll = request.kind === 'grantAwait';
     this.isLowPriority = request.isLowPriority === true;
-    this.isLockStep = request.kind.startsWith('grant');
-    this.isContinuation = this.isLockStep || request.isFenced === true || request.kind === 'leaseGrant';
+    this.loadKind = loadKindOf(request);
     this.isOptional = request.isOptional === true;
     this.body = request.body;
     this.decode = request.decode;
@@ -108,14 +106,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
 
   /** Calls `callback` if the signal is aborted before the call settles. */
   watch(signal: AbortSignal, callback: () => void): void {
-    this.#signal = signal;
     this.#forgetSignal = onAbort(signal, callback);
-  }
-
-  /** Undoes `watch`, and returns its signal. */
-  unwatch(): AbortSignal | undefined {
-    this.#forgetSignal?.();
-    return this.#signal;
   }
 
   /** Resolves the call. `revision` is from the response header, or 0 if there is none. */
@@ -147,4 +138,9 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.#trace.member = this.member;
     this.#trace.outcome = outcome;
   }
+}
+
+function loadKindOf({ kind, isFenced, isWrite }: Request<unknown>): LoadKind | undefined {
+  if (kind.startsWith('grant') || kind === 'leaseGrant') return undefined;
+  return isFenced === true ? 'fenced' : isWrite ? 'write' : 'read';
 }

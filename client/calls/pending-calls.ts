@@ -7,7 +7,6 @@ import type { Request } from '../wire/request.js';
 import type { ResponseReader } from '../wire/response-reader.js';
 import type { CallerOptions } from './caller.js';
 import { Deadlines } from './deadlines.js';
-import type { Drop } from './dropped-calls.js';
 import type { PendingCall } from './pending-call.js';
 import { PendingWrites } from './pending-writes.js';
 import { canceled, waitAtMost } from './waiting.js';
@@ -47,13 +46,14 @@ export class PendingCalls<Call extends PendingCall> {
 
   /** Tracks a user's call, with its deadline and its effect on `writes`. */
   add(call: Call): void {
-    this.#count += 1;
+    this.addBackground(call);
     this.writes.begin(call);
     this.#deadlines.add(call);
   }
 
   /** Counts a keepalive or probe, which has no deadline and is not a user's write. */
-  addBackground(): void {
+  addBackground({ loadKind }: Call): void {
+    if (loadKind !== undefined) this.#options.load.pending[loadKind] += 1;
     this.#count += 1;
   }
 
@@ -81,13 +81,6 @@ export class PendingCalls<Call extends PendingCall> {
     call.reject(code, detail, cause);
   }
 
-  /** Stops tracking a call that was never sent, and returns what is needed to reject it later. */
-  drop(call: Call): Drop {
-    this.#remove(call);
-    this.writes.rejected(call);
-    return { deadlineAt: call.deadlineAt, signal: call.unwatch(), isLock: false, reject: (error) => call.fail(error) };
-  }
-
   /** Resolves when the last pending call settles, or after `timeoutMs`. At least one call must be pending. */
   drained(timeoutMs: number): Promise<unknown> {
     this.#idle ??= createDeferred();
@@ -101,6 +94,7 @@ export class PendingCalls<Call extends PendingCall> {
 
   #remove(call: Call): void {
     this.#deadlines.remove(call);
+    if (call.loadKind !== undefined) this.#options.load.pending[call.loadKind] -= 1;
     this.#count -= 1;
     if (this.#count === 0) this.#idle?.resolve();
   }

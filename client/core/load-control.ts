@@ -1,242 +1,176 @@
 /**
- * Decides how many requests a client keeps in flight, and which waiting calls it drops. It does no I/O.
+ * Decides which new calls an overloaded client drops. It does no I/O, and never delays a call.
  *
- * It measures in rounds: a round lasts until as many requests have ended as were in flight at its start. By Little's
- * law, its duration is the mean response time, on which one slow request has little effect.
- *
- *     free        No limit.
- *     limited     The response time has grown. The limit is what could end in time at the recent throughput.
- *     overloaded  Calls miss their deadlines while responses arrive. The limit keeps the cluster's queue short, so calls
- *                 wait in the client, where dropping them is cheap. As in CoDel (RFC 8289), their wait decides that.
- *
- * Both limits end when no call has had to wait for a second.
+ * Its only evidence of an overload is the client's own backlog. A slower link, a stall, an outage or a burst raises the
+ * backlog in one step. Only a load above the capacity raises it again and again while responses arrive.
+ * See docs/adr/0047-load-shedding.md.
  */
 
-/** A call that has not been sent yet. */
-export interface WaitingCall {
-  readonly startedAt: number;
-  readonly deadlineAt: number;
-  /** Whether the call continues work under a lock. It may then wait twice as long, so that new work is dropped first. */
-  readonly isContinuation?: boolean;
-}
-
-interface Round {
-  readonly ms: number;
-  readonly ended: number;
-}
-
-const ROUNDS_KEPT = 4;
+/** A sample covers at least this time and this many responses. In the rates, older samples fade by `decay`. */
+const SAMPLE = { ms: 50, responses: 8, decay: 0.75 } as const;
+/** Two measurements differ if one is this many times the other. */
+const MARGIN = 1.125;
+/**
+ * This many samples with a new peak show a queue, if each follows the last within `gap` response times. A sample counts
+ * twice if calls wait in the client.
+ */
+const RISES = { count: 4, gap: 6 } as const;
+/** The requests that a session has in flight. Further ones wait in the client. */
+export const SESSION_WINDOW = 1_024;
 /** Added to every limit. It lets a small limit grow, so that the clients of a cluster converge on equal shares. */
 const SPARE_REQUESTS = 8;
-/** Longer timeouts, and calls without one, count as this long. */
-const TIMEOUT_MS_MAX = 60_000;
-/** Steps of the estimate of the usual timeout. Their ratio makes it converge on the lower quartile. */
-const TIMEOUT_STEPS = { down: 0.85, up: 1.055 } as const;
-/** Shares of the usual timeout: the shortest slow round, the targets for the response time, and the longest wait. */
-const SHARES = { slow: 1 / 8, queued: 0.7, overloaded: 1 / 5, waiting: 1 / 4 } as const;
-/** Bounds of the response time that an overloaded client aims at. A shorter one would leave the batches too small. */
-const TARGET_MS = { min: 25, max: 100 } as const;
-/** A slow round takes this many times as long as the shortest and the longest of the earlier rounds. */
-const GROWTH = { overShortest: 2, overLongest: 1.15 } as const;
-/** A round is late if it has one missed deadline per this many requests. */
-const REQUESTS_PER_MISS = 8;
-/** Without a slow round before them, this many late rounds in a row show an overload. An election causes up to two. */
-const LATE_ROUNDS = 3;
-/** Calls are dropped for this long after a missed deadline. Then they wait again, in case they would now succeed. */
-const DROPPING_MS = 10_000;
-/** A limit ends this long after the last sign of load. */
-const CALM_MS = 1_000;
+const REQUESTS_PER_LOCK = 2;
 /**
- * If a limit cuts the throughput to `share` and still misses its target for `rounds`, the cluster is slow and not busy. The
- * target then rises by `factor`, and decays with each round. After `roundsMax`, the limit ends. A larger `share` would also
- * apply to a client that has only lost throughput to other clients.
+ * The limit aims at a response time that is the geometric mean of `ms` and the call's timeout, so calls with a short timeout
+ * are dropped first. On a slow link, it aims at a multiple of the shortest response time.
  */
-const SLOW_CLUSTER = { share: 1 / 4, rounds: 3, factor: 1.5, decay: 0.98, roundsMax: 8 } as const;
+const TARGET = { ms: 25, overBase: 1.5 } as const;
+/** An overload ends `ms` after the load fell below the capacity, or the throughput below `share` of the capacity. */
+const END = { ms: 1_000, share: 1 / 4 } as const;
 
-export class LoadControl {
-  /** The lock calls that wait outside the session. */
-  waitingLocks = 0;
-  /** The requests that did not fit into the session's window, as of the last frame or batch of responses. */
-  waitingRequests = 0;
-  #state: 'free' | 'limited' | 'overloaded' = 'free';
-  #limit = Infinity;
-  #timeoutMs = TIMEOUT_MS_MAX;
-  /** The latest rounds, newest first. */
-  #rounds: readonly Round[] = [];
-  /** The current round. `expected` counts the requests in flight at its start, and is 0 between rounds. */
-  #round = { startedAt: 0, expected: 0, ended: 0, missed: 0 };
-  #respondedAt = -Infinity;
-  /** When a call last had to wait or missed its deadline, or a round was slow. Infinity from a reset until the next send. */
-  #loadedAt = -Infinity;
-  /** The response time without a queue: the least that two rounds in a row have stayed within. */
-  #baseMs = Infinity;
-  #lateRounds = 0;
-  /** The latest missed deadline, and the longest timeout that was missed. */
-  #missedAt = -Infinity;
-  #missedMs = 0;
-  /** Whether the response time has grown at the same throughput, which only a queue causes. */
-  #hasQueue = false;
-  /** The best throughput in this overload, and for how many rounds it has been far below that. */
-  #bestRate = 0;
-  #starvedRounds = 0;
-  #targetMsMin = 0;
+export type LoadKind = 'read' | 'write' | 'fenced' | 'lock';
 
-  /** How many requests may be in flight. */
-  get limit(): number {
-    return this.#limit;
-  }
-
-  get isOverloaded(): boolean {
-    return this.#state === 'overloaded';
-  }
-
-  /** Records a new call. It does not wait for the end of a slow round, because a busy process may not get that far. */
-  called({ startedAt, deadlineAt }: WaitingCall): void {
-    const [ms, usual] = [Math.min(Math.max(1, deadlineAt - startedAt), TIMEOUT_MS_MAX), this.#timeoutMs];
-    this.#timeoutMs = ms < usual ? Math.max(ms, usual * TIMEOUT_STEPS.down) : Math.min(ms, usual * TIMEOUT_STEPS.up);
-    const round = this.#round;
-    if (this.#state !== 'free') {
-      if (this.waitingLocks === 0 && startedAt > this.#loadedAt + CALM_MS) this.#enter('free');
-    } else if (round.expected > 0 && this.#isSlow(startedAt - round.startedAt)) {
-      this.#loadedAt = startedAt;
-      this.#enter('limited');
-    }
-  }
-
-  /** Records a missed deadline. It shows no overload if the timeout was unusually short, or the cluster was silent. */
-  missed({ startedAt, deadlineAt }: WaitingCall): void {
-    const ms = deadlineAt - startedAt;
-    if (ms < this.#timeoutMs / 2 || this.#respondedAt < startedAt + ms / 2) return;
-    this.#round.missed += 1;
-    this.#missedAt = deadlineAt;
-    this.#loadedAt = Math.max(this.#loadedAt, deadlineAt);
-    this.#missedMs = Math.max(this.#missedMs, ms);
-    if (this.#state === 'limited' && this.#isLate) this.#enter('overloaded');
-  }
-
-  /** Records that a request is no longer in flight. */
-  ended(): void {
-    this.#round.ended += 1;
-  }
-
-  /** Starts a round, unless one is running. `waiting` counts the requests that did not fit into the session's window. */
-  sent(now: number, inFlight: number, waiting: number): void {
-    const round = this.#round;
-    this.waitingRequests = waiting;
-    if (waiting + this.waitingLocks > 0 || this.#loadedAt === Infinity) this.#loadedAt = now;
-    if (round.expected === 0) [round.startedAt, round.expected, round.ended] = [now, inFlight, 0];
-  }
-
-  /** Called after a batch of responses. Ends the round if it is complete, and adjusts the limit. */
-  responded(now: number): void {
-    this.#respondedAt = now;
-    const { startedAt, expected, ended } = this.#round;
-    const ms = now - startedAt;
-    // Behind a growing queue, each complete round would take longer than the one before.
-    const isCutShort = ended > 0 && this.#isLate && ms > this.#timeoutMs / 2;
-    if (expected === 0 || (ended < expected && !isCutShort) || ms === 0) return;
-    const isSlow = this.#isSlow(ms);
-    if (isSlow) this.#loadedAt = now;
-    this.#hasQueue ||= isSlow && ended / ms > rateOf(this.#rounds) / 2;
-    this.#lateRounds = this.#isLate ? this.#lateRounds + 1 : 0;
-    this.#baseMs = Math.min(this.#baseMs, Math.max(ms, this.#rounds[0]?.ms ?? Infinity));
-    this.#rounds = [{ ms, ended }, ...this.#rounds.slice(0, ROUNDS_KEPT - 1)];
-    this.#round = { startedAt: now, expected: 0, ended: 0, missed: 0 };
-    if (this.isOverloaded && this.#isStarved()) return this.#forget();
-    if (this.#lateRounds >= LATE_ROUNDS) this.#enter('overloaded');
-    else this.#enter(isSlow && this.#state === 'free' ? 'limited' : this.#state);
-  }
-
-  /** Decides whether a call that cannot be sent now is rejected, so that a later call takes its place. */
-  drops(call: WaitingCall, now: number): boolean {
-    const { startedAt, deadlineAt, isContinuation } = call;
-    if (this.#state === 'free') return false;
-    this.#loadedAt = Math.max(this.#loadedAt, now);
-    if (deadlineAt - now < this.#responseMs) {
-      this.missed(call);
-      return true;
-    }
-    const timeoutMs = deadlineAt - startedAt;
-    const waitMsMax = Math.max(timeoutMs, this.#timeoutMs) * SHARES.waiting * (isContinuation ? 2 : 1);
-    return now - startedAt > waitMsMax && this.mayDrop(timeoutMs, now);
-  }
-
-  /** A call with a much longer timeout than those that fail, or with none, may still succeed. */
-  mayDrop(timeoutMs: number, now: number): boolean {
-    return this.isOverloaded && now <= this.#missedAt + DROPPING_MS && timeoutMs <= 2 * this.#missedMs;
-  }
-
-  /** Called when the member or the leader has changed. An overload keeps its limit, because its load is still there. */
-  reset(): void {
-    this.waitingRequests = 0;
-    if (!this.isOverloaded && !this.#hasQueue) return this.#forget();
-    [this.#round.expected, this.#round.missed, this.#loadedAt] = [0, 0, Infinity];
-  }
-
-  #forget(): void {
-    [this.#rounds, this.#lateRounds, this.#round.expected, this.#round.missed] = [[], 0, 0, 0];
-    this.#baseMs = Infinity;
-    this.#enter('free');
-  }
-
-  /** The shorter of the last two rounds, so that a stall does not count. */
-  get #responseMs(): number {
-    return Math.min(this.#rounds[0]?.ms ?? 0, this.#rounds[1]?.ms ?? 0);
-  }
-
-  get #isLate(): boolean {
-    return this.#round.missed * REQUESTS_PER_MISS >= Math.max(this.#round.expected, SPARE_REQUESTS);
-  }
-
-  #isSlow(roundMs: number): boolean {
-    if (roundMs < this.#timeoutMs * SHARES.slow) return false;
-    if (this.#rounds.some(({ ms }) => roundMs < GROWTH.overLongest * ms)) return false;
-    return this.#rounds.some(({ ms }) => roundMs > GROWTH.overShortest * ms);
-  }
-
-  /** Raises the target while the limit costs throughput. Returns true if that has not helped. */
-  #isStarved(): boolean {
-    const rate = rateOf(this.#rounds);
-    this.#bestRate = Math.max(this.#bestRate, rate);
-    const isStarved = rate < this.#bestRate * SLOW_CLUSTER.share && this.#responseMs > this.#targetMs;
-    this.#starvedRounds = isStarved ? this.#starvedRounds + 1 : 0;
-    this.#targetMsMin *= SLOW_CLUSTER.decay;
-    if (this.#starvedRounds >= SLOW_CLUSTER.rounds) this.#targetMsMin = SLOW_CLUSTER.factor * this.#responseMs;
-    return this.#starvedRounds > SLOW_CLUSTER.roundsMax;
-  }
-
-  /** The response time at which the limit aims. */
-  get #targetMs(): number {
-    const longMs = this.#timeoutMs * (this.isOverloaded || this.#hasQueue ? SHARES.queued : 1);
-    const queueMs = Math.min(this.#timeoutMs * SHARES.overloaded, TARGET_MS.max);
-    // The base of a client that has started during the overload includes the queue of the other clients.
-    const latencyMs = Math.min(SLOW_CLUSTER.factor * this.#baseMs, this.#timeoutMs * SHARES.waiting);
-    const shortMs = Math.max(queueMs, this.#targetMsMin, latencyMs);
-    return Math.max(TARGET_MS.min, this.isOverloaded ? Math.min(shortMs, longMs) : longMs);
-  }
-
-  #enter(state: 'free' | 'limited' | 'overloaded'): void {
-    this.#state = state;
-    if (state === 'free') {
-      [this.#limit, this.#hasQueue, this.#bestRate, this.#starvedRounds, this.#targetMsMin] = [
-        Infinity,
-        false,
-        0,
-        0,
-        0,
-      ];
-      if (this.#lateRounds === 0) this.#missedMs = 0;
-      return;
-    }
-    // A stall lowers the throughput of one round, which must not limit a client that has no overload.
-    const rate = this.isOverloaded
-      ? rateOf(this.#rounds.slice(0, 2))
-      : Math.max(...this.#rounds.map((round) => rateOf([round])));
-    this.#limit = Math.ceil(rate * this.#targetMs) + SPARE_REQUESTS;
-  }
+/** The growth of the backlog, as of its latest peak. */
+interface Growth {
+  readonly at: number;
+  readonly rises: number;
+  /** The backlog, plus the calls that have timed out in it without being sent. */
+  readonly surplus: number;
+  readonly responseMs: number;
 }
 
-/** Returns how many requests ended per millisecond. */
-function rateOf(rounds: readonly Round[]): number {
-  return rounds.reduce((sum, { ended }) => sum + ended, 0) / rounds.reduce((sum, { ms }) => sum + ms, 0);
+interface Overload {
+  /** The responses per millisecond while the backlog grew. */
+  readonly capacity: number;
+  /** The longest timeout that a call has missed, or would have missed behind the backlog. */
+  missedMs: number;
+  /** When the backlog last grew, or a call was dropped. */
+  activeAt: number;
+  /** For how long the samples have not confirmed the overload. */
+  calmMs: number;
+}
+
+export class LoadControl {
+  /** The calls that wait for their first response. */
+  readonly pending: Record<LoadKind, number> = { read: 0, write: 0, fenced: 0, lock: 0 };
+  /** The lock calls that wait outside the session. */
+  waitingLocks = 0;
+  /** Returns the number of the session's unanswered requests. */
+  requests = (): number => 0;
+  #sample = { startedAt: -Infinity, responses: 0, totalMs: 0, expired: 0 };
+  /** Fading sums of the samples. */
+  #recent = { ms: 0, responses: 0, dropped: 0 };
+  #growth: Growth | undefined;
+  #expired = 0;
+  /** The highest rate of responses, per millisecond, since the backlog began to grow. */
+  #bestRate = 0;
+  /** The shortest response time since the link last became slow. */
+  #baseMs = Infinity;
+  #overload: Overload | undefined;
+
+  /** Records the response to a request that was made `ms` ago. */
+  answered(ms: number): void {
+    this.#sample.responses += 1;
+    this.#sample.totalMs += ms;
+  }
+
+  /** Records a call that has timed out. That shows nothing if the cluster was silent all the while. */
+  missed(
+    { startedAt, deadlineAt }: { readonly startedAt: number; readonly deadlineAt: number },
+    wasSent: boolean,
+  ): void {
+    if (!wasSent) this.#sample.expired += 1;
+    if (this.#overload !== undefined && this.#sample.startedAt >= startedAt)
+      this.#overload.missedMs = Math.max(this.#overload.missedMs, deadlineAt - startedAt);
+  }
+
+  /** Called after a batch of responses. */
+  responded(now: number): void {
+    const { startedAt, responses, totalMs, expired } = this.#sample;
+    if (now - startedAt < SAMPLE.ms || responses < SAMPLE.responses) return;
+    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0 };
+    const responseMs = totalMs / responses;
+    const recent = this.#recent;
+    // An idle hour shows nothing about the rate.
+    const ms = Math.min(now - startedAt, Math.max(totalMs, END.ms));
+    const backlog = this.requests() + this.waitingLocks;
+    const isQueued = expired > 0 || backlog > SESSION_WINDOW;
+    // A queue in the cluster keeps the responses coming, whereas a stall or a slower link interrupts them.
+    if (!isQueued && responses / ms < this.#rate / 2) this.#growth = undefined;
+    this.#expired += expired;
+    recent.ms = (recent.ms + ms) * SAMPLE.decay;
+    recent.responses = (recent.responses + responses) * SAMPLE.decay;
+    recent.dropped *= SAMPLE.decay;
+    this.#baseMs = Math.min(this.#baseMs, responseMs);
+    const overload = this.#overloadAt(now);
+    if (this.#grows(now, backlog, responseMs, isQueued)) {
+      const waitMs = Math.min(backlog / this.#bestRate, responseMs * RISES.count);
+      const missedMs = Math.max(waitMs, overload?.missedMs ?? 0);
+      this.#overload = {
+        capacity: Math.min(this.#bestRate, overload?.capacity ?? Infinity),
+        missedMs,
+        activeAt: now,
+        calmMs: 0,
+      };
+    } else if (overload !== undefined) {
+      const { capacity } = overload;
+      const isExceeded = this.#rate + recent.dropped / recent.ms > capacity * MARGIN;
+      const isStarved = this.#rate < capacity * END.share;
+      overload.calmMs = isExceeded && !isStarved ? 0 : overload.calmMs + ms;
+      if (isStarved && overload.calmMs > END.ms) this.#baseMs = responseMs;
+    }
+  }
+
+  /**
+   * Decides whether a new call is dropped. A kind with a small part of the backlog is spared,
+   * and so is a call with a longer timeout than those that fail.
+   */
+  drops(now: number, timeoutMs: number, kind: LoadKind): boolean {
+    const overload = this.#overloadAt(now);
+    if (overload === undefined || timeoutMs > overload.missedMs * MARGIN) return false;
+    const linkMs = Math.min(this.#baseMs * TARGET.overBase, timeoutMs / 2);
+    const targetMs = Math.max(Math.sqrt(timeoutMs * TARGET.ms), linkMs);
+    const limit = this.#rate * targetMs + SPARE_REQUESTS;
+    const { read, write, fenced, lock } = this.pending;
+    const cost = kind === 'lock' ? REQUESTS_PER_LOCK : 1;
+    const largest = Math.max(read, write, fenced, lock * REQUESTS_PER_LOCK);
+    if (Math.max(this.requests(), largest) < limit || this.pending[kind] * cost <= largest / 2) return false;
+    this.#recent.dropped += cost;
+    overload.activeAt = now;
+    return true;
+  }
+
+  /** Called when the member or the leader has changed. An overload continues, because its load is still there. */
+  reset(now: number): void {
+    this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0 };
+    this.#growth = undefined;
+  }
+
+  get #rate(): number {
+    return this.#recent.responses / this.#recent.ms;
+  }
+
+  #overloadAt(now: number): Overload | undefined {
+    if (this.#overload === undefined) return undefined;
+    const { activeAt, calmMs, missedMs } = this.#overload;
+    if (Math.max(now - activeAt, calmMs) > END.ms + missedMs) this.#overload = undefined;
+    return this.#overload;
+  }
+
+  /** Returns whether this sample shows a growing queue. */
+  #grows(now: number, backlog: number, responseMs: number, isQueued: boolean): boolean {
+    const peak = this.#growth;
+    this.#bestRate = Math.max(this.#bestRate, this.#rate);
+    const surplus = backlog + this.#expired;
+    // A backlog that neither waits in the client nor delays the responses only shows a rising load.
+    if (peak !== undefined && surplus > peak.surplus * MARGIN && (isQueued || responseMs > peak.responseMs * MARGIN)) {
+      this.#growth = { at: now, rises: peak.rises + (isQueued ? 2 : 1), surplus, responseMs };
+      return this.#growth.rises >= RISES.count;
+    }
+    if (peak === undefined || surplus < peak.surplus / 2 || now - peak.at > RISES.gap * (peak.responseMs + SAMPLE.ms)) {
+      this.#growth = { at: now, rises: 0, surplus: backlog, responseMs };
+      [this.#expired, this.#bestRate] = [0, this.#rate];
+    }
+    return false;
+  }
 }

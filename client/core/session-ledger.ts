@@ -12,7 +12,6 @@ import type { Random } from '../lib/random.js';
 import { Queue } from '../lib/queue.js';
 import { backoffMs } from './backoff.js';
 import { WheelEntry } from './deadline-wheel.js';
-import { LoadControl } from './load-control.js';
 import { NOTHING_SENT, type Outcome, outcomeAfter } from './outcome.js';
 import { SequenceWindow } from './sequence-window.js';
 
@@ -85,7 +84,6 @@ export type Verdict = 'ignored' | 'again' | 'rejected' | 'expired';
 
 export class SessionLedger<Entry extends LedgerEntry> {
   readonly #random: Random;
-  readonly #load: LoadControl;
   readonly #freshWrites = new Queue<Entry>();
   readonly #freshReads = new Queue<Entry>();
   /** Writes to resend, sorted by sequence number. */
@@ -112,9 +110,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** An upper bound on the number of canceled requests that are still in the send queues. */
   #abandoned = 0;
 
-  constructor(random: Random, load = new LoadControl()) {
+  constructor(random: Random) {
     this.#random = random;
-    this.#load = load;
   }
 
   /** The sequence number up to which all writes are applied or abandoned. */
@@ -134,6 +131,16 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** The number of requests that are queued to be sent or resent. */
   get waitingCount(): number {
     return this.#queues.reduce((count, { length }) => count + length, this.#writeRetries.length);
+  }
+
+  /** The number of requests that are unsent or in flight, without long polls. */
+  get backlog(): number {
+    return this.#due + this.#freshWrites.length + this.#freshReads.length;
+  }
+
+  /** Returns the request in flight that has this number. */
+  find(number: number): Entry | undefined {
+    return this.#inFlight.get(number);
   }
 
   /** The end of the current backoff. Failed requests are not resent before this time. */
@@ -186,41 +193,19 @@ export class SessionLedger<Entry extends LedgerEntry> {
     };
     const hasRoom = (): boolean => bytes < bytesMax && this.#inFlight.size < this.#requestsInFlightMax;
     if (now >= this.#backoffUntil) this.#takeRetries(hasRoom, send);
-    const isWithinLimit = (): boolean => hasRoom() && this.#due < this.#load.limit;
-    const isShort = this.#freshWrites.length + this.#freshReads.length > this.#room;
+    const isShort =
+      this.#freshWrites.length + this.#freshReads.length > this.#requestsInFlightMax - this.#inFlight.size;
     if (isShort) this.#takeLongPolls(hasRoom, send);
-    while (isWithinLimit() && this.#mayBeginWrite()) {
+    while (hasRoom() && this.#mayBeginWrite()) {
       const entry = this.#freshWrites.shift() as Entry;
       entry.sequence = this.#window.assign();
       this.#open[entry.sequence % this.#open.length] = entry;
       send(entry);
       if (isShort && entry.sequence % (PLACES_PER_READ - 1) === 0) this.#takeFrom(this.#freshReads, 1, hasRoom, send);
     }
-    this.#takeFrom(this.#freshReads, Infinity, isWithinLimit, send);
+    this.#takeFrom(this.#freshReads, Infinity, hasRoom, send);
     this.#takeLongPolls(hasRoom, send);
-    this.#load.sent(now, this.#due, this.#freshWrites.length + this.#freshReads.length);
     return taken;
-  }
-
-  /** Calls `drop` for the unsent requests that should fail. */
-  shed(now: number, drop: (entry: Entry) => void): void {
-    if (this.#load.limit === Infinity) return;
-    for (const queue of [this.#freshWrites, this.#freshReads]) {
-      // A request that stays, such as one without a deadline, must not protect the late requests behind it.
-      const kept: Entry[] = [];
-      while (kept.length < Math.max(1, this.#room) && kept.length + queue.length > this.#room) {
-        const entry = queue.shift();
-        if (entry === undefined) break;
-        if (entry.place === 'over') continue;
-        if (entry.attempts > 0 || !this.#load.drops(entry, now)) kept.push(entry);
-        else {
-          entry.place = 'over';
-          drop(entry);
-        }
-      }
-      queue.unshift(kept);
-    }
-    this.#load.waitingRequests = this.#freshWrites.length + this.#freshReads.length;
   }
 
   /** Returns and clears the numbers of canceled requests, for which Cancel messages must be sent. */
@@ -287,7 +272,6 @@ export class SessionLedger<Entry extends LedgerEntry> {
     const lost = [...new Set(this.#inFlight.values())];
     this.#inFlight.clear();
     this.#due = 0;
-    this.#load.reset();
     for (const entry of lost) {
       if (entry.place !== 'inFlight') continue;
       if (entry.isWrite) {
@@ -346,17 +330,11 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return entry.outcome;
   }
 
-  get #room(): number {
-    return Math.min(this.#load.limit - this.#due, this.#requestsInFlightMax - this.#inFlight.size);
-  }
-
   /** Removes a request number from those in flight. */
   #land(number: number): void {
     const entry = this.#inFlight.get(number);
     this.#inFlight.delete(number);
-    if (entry === undefined || entry.isLongPoll) return;
-    this.#due -= 1;
-    this.#load.ended();
+    if (entry?.isLongPoll === false) this.#due -= 1;
   }
 
   #sweep(): void {

@@ -10,7 +10,6 @@ const VARIADIC = /^(push|unshift|splice|toSpliced|concat|min|max|of|assign|fromC
 
 /** The number of reviewed spreads in each file, and what bounds their lists. */
 const REVIEWED: Readonly<Record<string, readonly [count: number, bound: string]>> = {
-  'client/core/load-control.ts': [1, 'ROUNDS_KEPT'],
   'client/recipes/cron/plan.ts': [1, 'the pending retries of one schedule'],
   'console/api/members.ts': [1, 'members'],
   'console/page/graphics.tsx': [3, 'members'],

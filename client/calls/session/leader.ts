@@ -1,14 +1,12 @@
 import { optionalPauseMs } from '../../core/backoff.js';
 import { addressOf } from '../../core/endpoints.js';
-import type { LoadControl } from '../../core/load-control.js';
 import type { Timer } from '../../lib/clock.js';
 import type { Leadership } from '../../wire/server-frames.js';
 import type { CallerOptions } from '../caller.js';
 import type { ConnectionManager } from '../failover/connection-manager.js';
 
-interface LeaderMoveOptions extends Pick<CallerOptions, 'rotation' | 'clock' | 'onEvent'> {
+interface LeaderMoveOptions extends Pick<CallerOptions, 'rotation' | 'load' | 'clock' | 'onEvent'> {
   readonly connections: ConnectionManager;
-  readonly load: LoadControl;
 }
 
 /** The move is less urgent than a failover, so clients spread it over this many times as long. */
@@ -34,7 +32,7 @@ export class LeaderMove {
 
   /** Starts the move to a reported leader, and emits `leaderChanged`. `suspect` is a member that the session has left. */
   update({ leaderId, term, clientUrls, memberUrls }: Leadership, suspect?: string): void {
-    const { rotation, load, onEvent } = this.#options;
+    const { rotation, load, clock, onEvent } = this.#options;
     rotation.learn(memberUrls.map(addressOf));
     this.#address = rotation.prefer(clientUrls.map(addressOf));
     if (term > this.#term || (term === this.#term && leaderId !== this.#leaderId)) {
@@ -42,7 +40,7 @@ export class LeaderMove {
       this.#leaderId = leaderId;
       onEvent({ kind: 'leaderChanged', leader: this.#address ?? clientUrls[0], term });
       this.reset();
-      load.reset();
+      load.reset(clock.now());
     }
     // Returning at once to a leader that the client has just left could move the session back and forth.
     if (suspect !== undefined && suspect === this.#address) this.missed();

@@ -5,7 +5,7 @@
 import { assert } from '#common/assert.js';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { ErrorCode } from '../../core/error-code.js';
-import type { LoadControl } from '../../core/load-control.js';
+import { SESSION_WINDOW } from '../../core/load-control.js';
 import type { MemberTime } from '../../core/member-time.js';
 import { deadlineAfter } from '../../core/numbers.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -48,7 +48,6 @@ const CLOSED_DETAIL = 'the client was closed before the call finished';
 
 export interface SessionCallerOptions extends CallerOptions, FailoverOptions {
   readonly logger: Logger;
-  readonly load: LoadControl;
   readonly dropped: DroppedCalls;
   readonly history: History;
   readonly memberTime: MemberTime;
@@ -88,13 +87,9 @@ export class SessionCaller implements Caller {
     this.#clientName = clientName;
     this.#clock = options.clock;
     this.#stats = options.stats;
-    this.#ledger = new SessionLedger(options.random, options.load);
-    this.#pending = new PendingCalls(options, (call) => {
-      const detail =
-        this.#current === undefined ? `no member could be reached: ${options.rotation.failureSummary}` : '';
-      if (!call.isLockStep) options.load.missed(call);
-      this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
-    });
+    this.#ledger = new SessionLedger(options.random);
+    options.load.requests = () => this.#ledger.backlog;
+    this.#pending = new PendingCalls(options, (call) => this.#expire(call));
     this.writes = this.#pending.writes;
     this.#readBalancer = new ReadBalancer({
       ...options,
@@ -128,7 +123,8 @@ export class SessionCaller implements Caller {
     });
     this.#keepalive = new SessionKeepalive(options.clock, (call) => {
       if (this.#pending.isClosing) return;
-      this.#pending.addBackground();
+      call.startedAt = this.#clock.now();
+      this.#pending.addBackground(call);
       this.#submit(call);
     });
     options.renewals.send = (lease, done) => this.state === 'connected' && this.#keepalive.renew(lease, done);
@@ -163,13 +159,13 @@ export class SessionCaller implements Caller {
     const refusal = this.#pending.admissionError(request, signal);
     if (refusal !== undefined) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
-      const { history, load } = this.#options;
+      const { history, load, dropped } = this.#options;
       const { seen } = history;
       const call = new PendingCall(request, freshnessOf(request, seen), resolve as (response: unknown) => void, reject);
       call.startedAt = this.#clock.now();
       call.deadlineAt = deadlineAfter(call.startedAt, timeout);
-      // While lock calls wait, most other requests are steps of the admitted calls, and have other timeouts.
-      if (!call.isLockStep && load.waitingLocks === 0) load.called(call);
+      if (call.loadKind !== undefined && load.drops(call.startedAt, timeout, call.loadKind))
+        return dropped.add({ deadlineAt: call.deadlineAt, signal, reject: (error) => call.fail(error) });
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
       this.#pending.add(call);
       this.#leaderMove.called(call.startedAt);
@@ -330,6 +326,7 @@ export class SessionCaller implements Caller {
 
   #streamLost(): void {
     this.#ledger.streamLost();
+    this.#options.load.reset(this.#clock.now());
     this.#options.notices.streamLost();
   }
 
@@ -406,17 +403,19 @@ export class SessionCaller implements Caller {
 
   #onReplies(link: Link, bytes: Uint8Array): void {
     this.#failover.resetBackoff();
+    const { load } = this.#options;
     let isExpired = false;
     const now = this.#clock.now();
     const time = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
+      const call = this.#ledger.find(number);
+      if (call?.isLongPoll === false) load.answered(now - call.startedAt);
       if (field === FAILURE_FIELD) isExpired = this.#onRefusal(number, readFailure(reader)) || isExpired;
       else if (field === NOTICE_FIELD) this.#onNotice(reader);
       else this.#onResponse(number, field, reader);
     });
     this.#options.memberTime.update(time.timeMs, now, time.leadMs);
     if (isExpired) return this.#leaveSession(link);
-    this.#options.load.responded(now);
-    this.#ledger.shed(now, (call) => this.#options.dropped.add(this.#pending.drop(call)));
+    if (this.state === 'connected') load.responded(now);
     if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#endDrain();
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }
@@ -469,6 +468,15 @@ export class SessionCaller implements Caller {
     for (const call of this.#ledger.pendingEntries()) call.forgetSeen();
     this.#options.history.verify();
     this.#options.onEvent({ kind: 'sessionExpired' });
+  }
+
+  #expire(call: PendingCall): void {
+    const { rotation, load, dropped } = this.#options;
+    const detail = this.#current === undefined ? `no member could be reached: ${rotation.failureSummary}` : '';
+    const giveUp = (): void => this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
+    if (!call.isLongPoll && this.state === 'connected') load.missed(call, call.attempts > 0);
+    if (this.#ledger.backlog >= SESSION_WINDOW) dropped.withFewStacks(giveUp);
+    else giveUp();
   }
 
   #giveUp(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {

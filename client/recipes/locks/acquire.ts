@@ -6,7 +6,7 @@
 import type { Lease } from '../../api/lease.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
 import type { CallOptions, ClientState } from '../../calls/caller.js';
-import { isDropError } from '../../calls/dropped-calls.js';
+import type { DroppedCalls } from '../../calls/dropped-calls.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import type { LeaseId } from '../../core/ids.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
@@ -21,6 +21,7 @@ import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
 import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
+import type { CrowdLimits } from './crowd-limits.js';
 import { waitInCrowd, WHILE_CROWDED, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
@@ -33,11 +34,13 @@ import type { LeaseUse } from '../runtime/lease-pool.js';
 import type { EndLoop } from '../runtime/closing.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
-import { ATTEMPT_MS, withRetries } from '../runtime/retry.js';
+import { withRetries } from '../runtime/retry.js';
 
 export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionPolicy {
   readonly state: () => ClientState;
   readonly admission: Admission;
+  readonly crowds: CrowdLimits;
+  readonly dropped: DroppedCalls;
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
@@ -137,7 +140,7 @@ export function tryGrant(
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   if (options.metadata !== undefined) checkBytesOfAnyRealm('metadata', options.metadata);
   const keys = keysToRead(options.read);
-  const refusal = deps.admission.refusal(options);
+  const refusal = deps.admission.refusal(options) ?? (mayWait ? surplusRefusal(deps, spec, options) : undefined);
   if (refusal !== undefined) {
     // A dropped call rejects only at its deadline, and must not hold up later requests for the lock until then.
     spec.turn?.pass();
@@ -155,11 +158,19 @@ export function tryGrant(
       acquiring.catch(leave);
       return acquiring;
     };
-    return ADMITTED in options
-      ? start(options[ADMITTED] as Leave)
-      : deps.admission.run(deadlineAt, signal, start, spec.turn?.pass);
+    return ADMITTED in options ? start(options[ADMITTED] as Leave) : deps.admission.run(deadlineAt, signal, start);
   });
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
+}
+
+/** A steal does not wait, and a waiter of `once` can get its result without the lock. */
+function surplusRefusal(deps: GrantDeps, spec: GrantSpec, options: AcquireOptions): Promise<never> | undefined {
+  const { timeout, signal } = options;
+  if (timeout === undefined || spec.steal === true || WHILE_CROWDED in options || signal?.aborted === true)
+    return undefined;
+  if (!deps.crowds.isSurplus(spec, options)) return undefined;
+  const deadlineAt = deps.clock.now() + timeout;
+  return new Promise((_, reject) => deps.dropped.add({ deadlineAt, signal, timeoutReason: 'held', reject }));
 }
 
 /** Reports the options that would have no effect. */
@@ -328,12 +339,9 @@ async function queued(
   lease.assertAlive();
   const request = acquireRequest(deps, attempt, lease.id);
   const sentAt = clock.now();
-  // The retry of a dropped request would follow later requests. A longer call has only lost one of its attempts.
-  let endsIfDropped = deadlineAt - sentAt <= ATTEMPT_MS;
   const retryIf = (error: QuorateError): boolean => {
     attempt.mayExist ||= error.outcome !== 'notApplied';
-    endsIfDropped &&= error.outcome === 'notApplied';
-    return isUnavailable(error) && !(endsIfDropped && isDropError(error));
+    return isUnavailable(error);
   };
   const sent = withRetries(
     deps,
@@ -352,7 +360,11 @@ async function queued(
   const fields = { attempt: id, name, change: place.change, until: 'granted', read } as const;
   const wait = (options: CallOptions): Promise<AwaitResponse | undefined> =>
     awaitEvent(deps, fields, { notice: place.notice, tracer, ...options });
-  const onWithdrawn = (): void => void (attempt.mayExist = false);
+  const leaveCrowd = place.crowded === true ? deps.crowds.join(spec, attempt.options, place.holder) : undefined;
+  const onWithdrawn = (): void => {
+    attempt.mayExist = false;
+    leaveCrowd?.('late');
+  };
   const inCrowd = (own: AbortSignal): Promise<AwaitResponse | undefined> =>
     waitInCrowd(deps, { id, name, sentAt, deadlineAt, signal: own, onWithdrawn }, wait);
   const waiting =
@@ -360,8 +372,13 @@ async function queued(
       ? (attempt.options[WHILE_CROWDED]?.(signal, inCrowd) ?? inCrowd(signal))
       : wait({ signal, timeout: deadlineAt - clock.now() });
   const response = await waiting.catch((error: unknown) => {
-    throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state(), spec.names) : error;
+    const isLate = isQuorateError(error, 'DEADLINE_EXCEEDED');
+    leaveCrowd?.(isLate ? 'late' : 'failed');
+    if (!isLate) throw error;
+    const create = (): QuorateError => queueTimeout(deps.state(), spec.names);
+    throw attempt.mayExist ? create() : deps.dropped.withFewStacks(create);
   });
+  leaveCrowd?.(response === undefined ? 'failed' : 'granted');
   if (response === undefined)
     throw new QuorateError('GRANT_LOST', { detail: 'the acquire request was removed from the queue while waiting' });
   tracer?.waitsFor(response.holder);

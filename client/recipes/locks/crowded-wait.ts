@@ -11,6 +11,8 @@ import type { EventDeps } from './await-event.js';
 
 /** A waiter offers to withdraw this long before its deadline, plus a round trip, but within this share of its timeout. */
 const MARGIN = { ms: 100, share: 1 / 3 } as const;
+/** The caller replaces this error, so it needs no stack of its own. */
+const TIMED_OUT = new QuorateError('DEADLINE_EXCEEDED');
 
 /** Names an acquire option that wraps the wait in a long queue, and can cancel it. */
 export const WHILE_CROWDED = Symbol('while crowded');
@@ -49,7 +51,7 @@ export async function waitInCrowd<Result>(
   if (isReleased === false) return wait({ signal, timeout: leftMs() });
   if (isReleased === true) onWithdrawn();
   await pause(clock, leftMs(), signal);
-  throw new QuorateError('DEADLINE_EXCEEDED');
+  throw TIMED_OUT;
 }
 
 function warnOfHiddenDeadline(logger: Logger, name: Buffer): void {

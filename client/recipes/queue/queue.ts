@@ -145,7 +145,7 @@ export class Queue<Input, Output = Input> {
     checkOptions(this.#store.deps, 'queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
     const { deps } = this.#store;
     const { signal, timeout = deps.timeoutMs } = options;
-    const refusal = deps.admission.writeRefusal({ signal, timeout });
+    const refusal = deps.admission.refusal({ signal, timeout }, 'write');
     if (refusal !== undefined) return refusal;
     const left = timeLeft(deps.clock, { signal, timeout });
     const { id, op } = await this.#prepare(job, options, left());

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { LoadControl, type WaitingCall } from '../../../client/core/load-control.js';
 import type { Outcome } from '../../../client/core/outcome.js';
 import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.js';
 
@@ -50,24 +49,6 @@ describe("SessionLedger (the SDK's record of pending requests)", () => {
     expect(ledger.answered(1)?.name).toBe('a');
     expect(ledger.settled).toBe(2);
     expect(ledger.answered(1)).toBeUndefined();
-  });
-
-  it('drops the late requests behind a request without a deadline, and keeps the order of the others', () => {
-    class Overloaded extends LoadControl {
-      override get limit(): number {
-        return 2;
-      }
-      override drops({ deadlineAt }: WaitingCall): boolean {
-        return deadlineAt < Infinity;
-      }
-    }
-    const ledger = new SessionLedger<Entry>({ below: () => 0 }, new Overloaded());
-    ledger.begin({ windowReplies: 8, requestsInFlight: 100 });
-    for (const entry of submitted(ledger, 'a', 'late', 'b', 'c')) if (entry.name === 'late') entry.deadlineAt = 1;
-    const dropped: string[] = [];
-    ledger.shed(0, ({ name }) => dropped.push(name));
-    expect(dropped).toEqual(['late']);
-    expect(sent(ledger)).toEqual(['a #1 s1', 'b #2 s2']);
   });
 
   it("limits in-flight writes to the size of the server's reply cache, without blocking reads", () => {

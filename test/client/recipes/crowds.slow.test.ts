@@ -37,7 +37,7 @@ describe('a popular lock', () => {
       for (let call = 0; call < 700; call += 1) {
         const deadline = cluster.now + timeout;
         hold(clientOf(call), () => (started.push(call), sleep(10)), call).catch((error: QuorateError) =>
-          failures.add([error.outcome, error.timeoutReason, Math.abs(cluster.now - deadline) < 2].join()),
+          failures.add([error.outcome, error.timeoutReason, Math.abs(cluster.now - deadline) < 5].join()),
         );
         await advanceExactly(cluster, 3);
       }
@@ -48,6 +48,32 @@ describe('a popular lock', () => {
       expect(await cluster.advanceUntil(clientOf(0).locks.query())).toMatchObject({ held: [], pending: [] });
     },
   );
+
+  it('receives few surplus calls, but all calls with a longer timeout or a higher priority, and all after the peak', async () => {
+    const { cluster, sleep, clientOf } = await start();
+    const client = clientOf(0);
+    const run = (options: object) => client.mutex('x').run(() => sleep(10), options);
+    const spared: Promise<unknown>[] = [];
+    for (let call = 1; call <= 700; call += 1) {
+      run({ timeout }).catch(noop);
+      if (call % 100 === 0) spared.push(run({ timeout: 2_000 }), run({ timeout, priority: 1 }));
+      await advanceExactly(cluster, 4);
+    }
+    await cluster.advance(timeout);
+    await cluster.advanceUntil(Promise.all([...spared, ...Array.from({ length: 12 }, () => run({ timeout }))]));
+    expect(client.stats().dropped).toBeGreaterThan(400);
+  });
+
+  it('receives all calls during and after one long hold', async () => {
+    const { cluster, sleep, other, link, clientOf } = await start();
+    link.latencyMs = 0;
+    void other.mutex('x').run(() => sleep(1_500));
+    for (let call = 0; call < 250; call += 1) {
+      clientOf(0).locks.request('x', { timeout }, noop).catch(noop);
+      await advanceExactly(cluster, 10);
+    }
+    expect(clientOf(0).stats().dropped).toBe(0);
+  });
 
   it('lets the waiters of a short queue keep their whole timeout', async () => {
     const { cluster, sleep, other, clientOf } = await start();

@@ -9,9 +9,7 @@ export const OVERLOAD_MUTANTS: readonly FocusedMutant[] = [
     name: 'overload: requests in flight are not limited',
     focus: overloadWith({ load: 3 }),
     hazard: 'Nearly all calls time out during a traffic peak.',
-    replacements: [
-      { file: LOAD, find: 'this.#limit = Math.ceil(rate * this.#targetMs) + SPARE_REQUESTS;', replace: '' },
-    ],
+    replacements: [{ file: LOAD, find: 'this.#rate * targetMs + SPARE_REQUESTS;', replace: 'Infinity;' }],
   },
   {
     name: 'overload: dropped request is sent',
@@ -19,9 +17,9 @@ export const OVERLOAD_MUTANTS: readonly FocusedMutant[] = [
     hazard: 'A write that reported `notApplied` takes effect.',
     replacements: [
       {
-        file: 'client/core/session-ledger.ts',
-        find: "entry.place = 'over';\n          drop(entry);",
-        replace: 'kept.push(entry);\n          drop(entry);',
+        file: 'client/calls/session/session-caller.ts',
+        find: 'return dropped.add(',
+        replace: 'return this.#submit(new PendingCall(request, undefined, () => 0, () => 0)), dropped.add(',
       },
     ],
   },
