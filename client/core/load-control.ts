@@ -11,8 +11,8 @@ const SAMPLE = { ms: 50, responses: 8, decay: 0.75 } as const;
 /** Two measurements differ if one is this many times the other. */
 const MARGIN = 1.125;
 /**
- * This many samples with a new peak show a queue, if each follows the last within `gap` response times. A sample counts
- * twice if calls wait in the client.
+ * This many samples with a new peak show a queue, if each follows the last within `gap` response times. Two are
+ * enough if calls wait in the client during both.
  */
 const RISES = { count: 4, gap: 6 } as const;
 /** The requests that a session has in flight. Further ones wait in the client. */
@@ -37,6 +37,8 @@ interface Growth {
   /** The backlog, plus the calls that have timed out in it without being sent. */
   readonly surplus: number;
   readonly responseMs: number;
+  /** Whether the backlog rose while calls waited in the client. */
+  readonly isQueued: boolean;
 }
 
 interface Overload {
@@ -164,11 +166,11 @@ export class LoadControl {
     const surplus = backlog + this.#expired;
     // A backlog that neither waits in the client nor delays the responses only shows a rising load.
     if (peak !== undefined && surplus > peak.surplus * MARGIN && (isQueued || responseMs > peak.responseMs * MARGIN)) {
-      this.#growth = { at: now, rises: peak.rises + (isQueued ? 2 : 1), surplus, responseMs };
-      return this.#growth.rises >= RISES.count;
+      this.#growth = { at: now, rises: peak.rises + 1, surplus, responseMs, isQueued };
+      return isQueued ? peak.isQueued : this.#growth.rises >= RISES.count;
     }
     if (peak === undefined || surplus < peak.surplus / 2 || now - peak.at > RISES.gap * (peak.responseMs + SAMPLE.ms)) {
-      this.#growth = { at: now, rises: 0, surplus: backlog, responseMs };
+      this.#growth = { at: now, rises: 0, surplus: backlog, responseMs, isQueued: false };
       [this.#expired, this.#bestRate] = [0, this.#rate];
     }
     return false;

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { CallerEvent, CallerStats, CallOptions } from '../../../client/calls/caller.js';
 import { History } from '../../../client/calls/history.js';
 import { UnaryCaller } from '../../../client/calls/unary-caller.js';
+import { LoadControl } from '../../../client/core/load-control.js';
 import { MemberRotation } from '../../../client/core/member-rotation.js';
 import { isQuorateError, type QuorateError } from '../../../client/core/quorate-error.js';
 import type { CallStatus, Connection, Stream, UnaryDone, UnaryOptions } from '../../../client/transport/transport.js';
@@ -61,6 +62,7 @@ class Setup {
   constructor(...answers: readonly Answer[]) {
     const random = { below: (bound: number) => bound - 1 };
     this.caller = new UnaryCaller({
+      load: new LoadControl(),
       rotation: new MemberRotation(['a:1', 'b:1'], { below: () => 0 }),
       connectionTo: (member) => this.#connection(member, answers),
       tokens: { metadata: () => ({ token: this.token }), refresh: () => this.refresh() },

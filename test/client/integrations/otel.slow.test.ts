@@ -140,7 +140,7 @@ it('OpenTelemetry instrumentation records request durations and lock wait times 
 it('OpenTelemetry instrumentation counts the calls that an overloaded client drops', async () => {
   const onDrop = (): void => dropChannel.publish({});
   const dropped = new DroppedCalls({ clock: client.clock, logger: silentLogger, stats: { dropped: 0 }, onDrop });
-  for (let count = 0; count < 3; count += 1) dropped.add({ deadlineAt: 0, isLock: false, reject: () => undefined });
+  for (let count = 0; count < 3; count += 1) dropped.add({ deadlineAt: 0, reject: () => undefined });
   expect(Object.values(await valuesOf('calls.dropped'))).toEqual([3]);
 });
 

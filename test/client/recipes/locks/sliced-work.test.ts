@@ -60,3 +60,35 @@ it.each([3, 4, 5, 6])(
     await cluster.advanceUntil(standby.mutex('m').acquire(), { timeLimit: 1_500 });
   },
 );
+
+it('a holder whose spare keepalive stream has fallen behind still has releaseOnDisconnect', async () => {
+  const cluster = await startCluster({ members: 3 });
+  let [streams, isBehind] = [0, false];
+  const wrapTransport = (transport: Transport): Transport => ({
+    isSingleCluster: true,
+    connect(address) {
+      const inner = transport.connect(address);
+      return {
+        unary: (...args) => inner.unary(...args),
+        close: () => inner.close(),
+        stream(method, ...args) {
+          const stream = inner.stream(method, ...args);
+          if (!method.endsWith('/LeaseKeepAlive') || (streams += 1) === 1) return stream;
+          const send = stream.send.bind(stream);
+          return Object.assign(stream, { send: (bytes: Uint8Array) => isBehind || send(bytes) });
+        },
+      };
+    },
+  });
+  const [worker, standby] = [
+    await connectCustom(cluster, 'worker', { wrapTransport }),
+    await cluster.connect('standby'),
+  ];
+  await cluster.advanceUntil(worker.mutex('m').acquire({ releaseOnDisconnect: true }));
+  await cluster.advance(1_000);
+  isBehind = true;
+  await cluster.advance(7_000);
+  expect(streams).toBeGreaterThan(1);
+  cluster.kill('worker');
+  await cluster.advanceUntil(standby.mutex('m').acquire(), { timeLimit: 1_500 });
+});
