@@ -22,7 +22,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly isWrite: boolean;
   override readonly isLongPoll: boolean;
   override readonly isLowPriority: boolean;
-  /** Undefined for a step of a lock call, which is dropped as a whole or not at all. */
+  /** Undefined for the requests of locks and leases. They are never dropped, because other clients may wait for them. */
   readonly loadKind: LoadKind | undefined;
   readonly isOptional: boolean;
   frameBytesMax: number;
@@ -141,6 +141,6 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
 }
 
 function loadKindOf({ kind, isFenced, isWrite }: Request<unknown>): LoadKind | undefined {
-  if (kind.startsWith('grant') || kind === 'leaseGrant') return undefined;
+  if (kind.startsWith('grant') || kind.startsWith('lease')) return undefined;
   return isFenced === true ? 'fenced' : isWrite ? 'write' : 'read';
 }

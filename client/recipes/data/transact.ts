@@ -22,6 +22,8 @@ const TURN_MS = 250;
 const PROBES_MAX = 16;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
+/** For each client, one Buffer per transaction that waits for its turn at that key. */
+const waitingKeys = new WeakMap<object, Set<Buffer>>();
 
 /** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
 export class Transaction {
@@ -93,6 +95,11 @@ export class Transaction {
     this.#isOver = true;
   }
 
+  /** @internal */
+  writes(key: Buffer): boolean {
+    return this.#writes.has(key.toString('latin1'));
+  }
+
   /** @internal Returns false if another client changed a key that this attempt read. */
   async commit(): Promise<boolean> {
     const reads = await Promise.all(
@@ -103,7 +110,7 @@ export class Transaction {
     if (this.#writes.size === 0) return this.#required.size === 0 || (await txn.commit(this.#left())).ok;
     const ops = [...this.#writes.values()].map(({ op }) => op);
     const unchanged = reads.map(({ key, at = NO_REVISION }) => cmp(key).modRevision.equals(at));
-    const updated = reads.filter(({ key }) => this.#writes.has(key.toString('latin1'))).slice(0, PROBES_MAX);
+    const updated = reads.filter(({ key }) => this.writes(key)).slice(0, PROBES_MAX);
     const { ok, results } = await txn
       .if(...unchanged)
       .then(...ops)
@@ -152,18 +159,23 @@ export async function transact<Result>(
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const { signal, timeout = deps.timeoutMs } = options;
   const left = timeLeft(deps.clock, { signal, timeout }, 1);
-  const repeat = async (passTurn?: () => void): Promise<Result> => {
+  const waiting = waitingKeys.get(deps.kv) ?? new Set();
+  waitingKeys.set(deps.kv, waiting);
+  const repeat = async (turn?: { readonly key: Buffer; readonly pass: () => void }): Promise<Result> => {
     for (let attempts = 1; ; attempts += 1) {
       const transaction = new Transaction(deps, left);
-      const timer = passTurn && deps.clock.setTimer(passTurn, TURN_MS);
+      const timer = turn && deps.clock.setTimer(turn.pass, TURN_MS);
       try {
         const running = runCallback(() =>
-          passTurn ? changing.run(transaction, () => run(transaction)) : run(transaction),
+          turn ? changing.run(transaction, () => run(transaction)) : run(transaction),
         );
         const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(
           () => {
             timer?.cancel();
             transaction.end();
+            // The waiting transactions probably leave the key alone too, as when the last seat is sold.
+            if (turn !== undefined && !transaction.writes(turn.key))
+              for (const key of waiting) if (key.equals(turn.key)) waiting.delete(key);
           },
         );
         if (await transaction.commit()) return result;
@@ -171,13 +183,23 @@ export async function transact<Result>(
         if (!transaction.isCompacted) throw error;
       }
       await pauseAfterConflict(deps, attempts, left());
-      if (passTurn === undefined && transaction.conflict !== undefined) return repeatInTurn(transaction.conflict);
+      if (turn === undefined && transaction.conflict !== undefined) return repeatInTurn(transaction.conflict);
     }
   };
   const repeatInTurn = (key: Buffer): Promise<Result> =>
     new Promise((resolve, reject) => {
-      const turn = (): Promise<void> => new Promise((pass) => void repeat(pass).then(resolve, reject).then(pass));
-      deps.kv.inTurn(key, turn, left()).catch(reject);
+      const start = (pass: () => void): void => {
+        const needsTurn = waiting.delete(key);
+        void repeat(needsTurn ? { key, pass } : undefined)
+          .then(resolve, reject)
+          .then(pass);
+        if (!needsTurn) pass();
+      };
+      waiting.add(key);
+      void deps.kv
+        .inTurn(key, () => new Promise<void>(start), left())
+        .catch(reject)
+        .finally(() => waiting.delete(key));
     });
   return repeat();
 }

@@ -6,14 +6,17 @@ import type { Clock } from '../../lib/clock.js';
 import type { AcquireFields } from '../../wire/grant-wire.js';
 
 /**
- * The limit applies after `count` timeouts, with a handover and this `share` of a timeout between them. One long hold is
- * therefore no evidence.
+ * The limit applies after `count` periods between two timeouts, each of at least this `share` of a timeout and with a
+ * handover every `turnMs`. With longer turns, the delay of a handover does not matter.
  */
-const SHORTFALLS = { count: 3, share: 1 / 4 } as const;
-/** A timeout lowers the limit by 1, so it settles where two of three waiters get the lock. */
-const LIMIT = { min: 3, perGrant: 0.5 } as const;
+const SHORTFALLS = { count: 2, share: 1 / 4, turnMs: 100 } as const;
+/**
+ * A timeout lowers the limit by 1, so it settles where two of three waiters get the lock. A grant within half of the timeout
+ * shows room, and multiplies the limit by `growth`.
+ */
+const LIMIT = { min: 3, perGrant: 0.5, growth: 1.5 } as const;
 
-type Lock = Pick<AcquireFields, 'names' | 'mode'> & { readonly weight?: number };
+type Lock = Pick<AcquireFields, 'names' | 'mode'> & { readonly weight?: number; readonly capacity?: number };
 
 interface WaitOptions {
   readonly priority?: number;
@@ -28,6 +31,8 @@ class Crowd {
   shortfalls = 0;
   shortAt = -Infinity;
   holder = '';
+  /** The new holders that the client has seen since `shortAt`. */
+  handovers = 0;
   /** When the client last saw a new holder. */
   passedAt = -Infinity;
   /** The timeout of the latest waiter that has timed out or withdrawn. */
@@ -52,12 +57,16 @@ export class CrowdLimits {
   }
 
   /** Counts a waiter in a long queue until the first call of the returned function. */
-  join(lock: Lock, { priority, timeout: timeoutMs = Infinity }: WaitOptions, holder: string): LeaveCrowd {
+  join(lock: Lock, { priority, timeout: timeoutMs = Infinity }: WaitOptions, holder: string): LeaveCrowd | undefined {
+    // Readers get a shared lock together.
+    if (timeoutMs === Infinity || (lock.mode === 'shared' && lock.capacity === undefined)) return undefined;
     const id = idOf(lock, priority);
     const crowd = this.#crowds.get(id) ?? new Crowd();
     this.#crowds.set(id, crowd);
     crowd.waiters += 1;
-    if (holder !== crowd.holder) [crowd.holder, crowd.passedAt] = [holder, this.#clock.now()];
+    const joinedAt = this.#clock.now();
+    if (holder !== crowd.holder)
+      [crowd.holder, crowd.passedAt, crowd.handovers] = [holder, joinedAt, crowd.handovers + 1];
     let hasLeft = false;
     return (end) => {
       if (hasLeft) return;
@@ -66,13 +75,15 @@ export class CrowdLimits {
       crowd.waiters -= 1;
       if (crowd.waiters === 0) this.#crowds.delete(id);
       if (end === 'granted') {
-        crowd.limit += LIMIT.perGrant;
+        crowd.limit = now - joinedAt < timeoutMs / 2 ? crowd.limit * LIMIT.growth : crowd.limit + LIMIT.perGrant;
         crowd.passedAt = now;
       } else if (end === 'late') {
         crowd.limit = Math.max(LIMIT.min, Math.min(crowd.limit - 1, crowd.waiters));
         crowd.timeoutMs = timeoutMs;
-        if (crowd.passedAt > crowd.shortAt && now > crowd.shortAt + timeoutMs * SHORTFALLS.share)
-          [crowd.shortfalls, crowd.shortAt] = [crowd.shortfalls + 1, now];
+        const sinceMs = now - crowd.shortAt;
+        if (sinceMs < timeoutMs * SHORTFALLS.share) return;
+        if (crowd.handovers * SHORTFALLS.turnMs >= sinceMs) crowd.shortfalls += 1;
+        [crowd.shortAt, crowd.handovers] = [now, 0];
       }
     };
   }

@@ -1,5 +1,6 @@
 /** Many callers of one lock or key. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { LoadControl } from '../../../client/core/load-control.js';
 import type { Client, QuorateError } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { Bottleneck } from '../bottleneck.js';
@@ -36,14 +37,14 @@ describe('a popular lock', () => {
       const failures = new Set<string>();
       for (let call = 0; call < 700; call += 1) {
         const deadline = cluster.now + timeout;
-        hold(clientOf(call), () => (started.push(call), sleep(10)), call).catch((error: QuorateError) =>
+        hold(clientOf(call), () => (started.push(cluster.now), sleep(10)), call).catch((error: QuorateError) =>
           failures.add([error.outcome, error.timeoutReason, Math.abs(cluster.now - deadline) < 5].join()),
         );
         await advanceExactly(cluster, 3);
       }
+      // A turn takes about 33 ms.
+      expect(started.filter((at) => at > cluster.now - 1_500).length).toBeGreaterThan(kind === 'semaphore' ? 75 : 40);
       await cluster.advance(1_000);
-      // A turn takes about 33 ms, and these calls arrive within 1.5 s.
-      expect(started.filter((call) => call >= 200).length).toBeGreaterThan(kind === 'semaphore' ? 75 : 40);
       expect([...failures]).toEqual(['notApplied,held,true']);
       expect(await cluster.advanceUntil(clientOf(0).locks.query())).toMatchObject({ held: [], pending: [] });
     },
@@ -64,10 +65,10 @@ describe('a popular lock', () => {
     expect(client.stats().dropped).toBeGreaterThan(400);
   });
 
-  it('receives all calls during and after one long hold', async () => {
+  it.each([1, 5])('receives all calls during and after %i long holds', async (holds) => {
     const { cluster, sleep, other, link, clientOf } = await start();
     link.latencyMs = 0;
-    void other.mutex('x').run(() => sleep(1_500));
+    for (let hold = 0; hold < holds; hold += 1) void other.locks.request('x', () => sleep(1_500 / holds));
     for (let call = 0; call < 250; call += 1) {
       clientOf(0).locks.request('x', { timeout }, noop).catch(noop);
       await advanceExactly(cluster, 10);
@@ -197,3 +198,26 @@ it.each(['leader', 'follower'])(
     }
   },
 );
+
+it.each(['return', 'throw'])('transactions that %s without writing the conflicting key take no turns', async (end) => {
+  const { cluster, client, sleep } = await startWithClients();
+  const book = () =>
+    client.transact(async (tx) => {
+      const seat = await tx.get('seat');
+      await sleep(100);
+      if (seat === null) tx.put('seat', 'taken');
+      else if (end === 'throw') throw new Error('sold out');
+    });
+  const results = await cluster.advanceUntil(Promise.allSettled(Array.from({ length: 60 }, book)), {
+    timeLimit: 1_000,
+  });
+  expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(end === 'throw' ? 1 : 60);
+});
+
+it('a client that drops writes still revokes its leases when it closes', async () => {
+  const { cluster, client, other } = await startWithClients();
+  await client.mutex('x').acquire();
+  const drops = vi.spyOn(LoadControl.prototype, 'drops').mockReturnValue(true);
+  await cluster.advanceUntil(client.close()).finally(() => drops.mockRestore());
+  expect(await other.mutex('x').tryAcquire()).not.toBeNull();
+});
