@@ -174,7 +174,8 @@ export async function transact<Result>(
             timer?.cancel();
             transaction.end();
             // The waiting transactions probably leave the key alone too, as when the last seat is sold.
-            if (turn !== undefined && !transaction.writes(turn.key))
+            const isInTime = (left().timeout ?? Infinity) > 1;
+            if (turn !== undefined && isInTime && !transaction.writes(turn.key))
               for (const key of waiting) if (key.equals(turn.key)) waiting.delete(key);
           },
         );
