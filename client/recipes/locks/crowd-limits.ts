@@ -11,10 +11,10 @@ import type { AcquireFields } from '../../wire/grant-wire.js';
  */
 const SHORTFALLS = { count: 2, share: 1 / 4, turnMs: 100 } as const;
 /**
- * A timeout lowers the limit by 1, so it settles where two of three waiters get the lock. A grant within half of the timeout
- * shows room, and multiplies the limit by `growth`.
+ * The limit settles where two of three waiters get the lock. It falls more slowly than waiters leave, so that new ones keep
+ * arriving. A grant within half of the timeout shows room, and multiplies the limit by `growth`.
  */
-const LIMIT = { min: 3, perGrant: 0.5, growth: 1.5 } as const;
+const LIMIT = { min: 3, perTimeout: 2 / 3, perGrant: 1 / 3, growth: 1.5 } as const;
 
 type Lock = Pick<AcquireFields, 'names' | 'mode'> & { readonly weight?: number; readonly capacity?: number };
 
@@ -78,7 +78,8 @@ export class CrowdLimits {
         crowd.limit = now - joinedAt < timeoutMs / 2 ? crowd.limit * LIMIT.growth : crowd.limit + LIMIT.perGrant;
         crowd.passedAt = now;
       } else if (end === 'late') {
-        crowd.limit = Math.max(LIMIT.min, Math.min(crowd.limit - 1, crowd.waiters));
+        const limit = crowd.shortfalls < SHORTFALLS.count ? Infinity : crowd.limit;
+        crowd.limit = Math.max(LIMIT.min, Math.min(limit, crowd.waiters + 2) - LIMIT.perTimeout);
         crowd.timeoutMs = timeoutMs;
         const sinceMs = now - crowd.shortAt;
         if (sinceMs < timeoutMs * SHORTFALLS.share) return;

@@ -62,7 +62,7 @@ describe('a popular lock', () => {
     }
     await cluster.advance(timeout);
     await cluster.advanceUntil(Promise.all([...spared, ...Array.from({ length: 12 }, () => run({ timeout }))]));
-    expect(client.stats().dropped).toBeGreaterThan(400);
+    expect(client.stats().dropped).toBeGreaterThan(350);
   });
 
   it.each([1, 5])('receives all calls during and after %i long holds', async (holds) => {

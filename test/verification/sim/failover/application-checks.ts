@@ -22,6 +22,8 @@ const UNAWARE_MS_MAX = 1_500;
 const ELECTION_MS_MAX = 4_500;
 /** Limits for one client, which has up to five long-lived streams. */
 const DIALS_MAX = 100;
+/** On a slow network, every renewal is overdue and opens streams to the other members. */
+const SLOW_NETWORK_DIALS_MAX = 130;
 const SETTLED_STREAMS_MAX = 6;
 
 interface CheckedClient {
@@ -104,7 +106,8 @@ export class ApplicationChecks {
     for (const { app, dialsBefore, openBefore } of this.#clients) {
       const dials = app.balancer.dials - dialsBefore;
       const { openStreams } = app.balancer;
-      if (dials > DIALS_MAX) this.#report('dials', `${app.name} has opened ${dials} streams`);
+      if (dials > (kind === 'slow network' ? SLOW_NETWORK_DIALS_MAX : DIALS_MAX))
+        this.#report('dials', `${app.name} has opened ${dials} streams`);
       // A stream that has stayed open is the keepalive stream, which opens at the first renewal.
       if (kind === 'paused clients' && dials > openStreams - openBefore)
         this.#report('blame', `${app.name} has suspected a healthy member`);

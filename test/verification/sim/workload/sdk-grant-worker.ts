@@ -145,6 +145,9 @@ export class SdkGrantWorker {
       args.findings.add('sdk-release', `${holding.who}: the grant is held after a release operation that may apply`);
     if (outcome?.kind !== 'ok') return;
     args.tally.add(`sdk release operations, ${form}`);
+    // After a split transaction, the lock can be lost before its separate release.
+    const end = args.deps.held.endOf(holding.grant.attempt);
+    if (holder.state === 'lost' && end !== 'released') return;
     if ((holder.state === 'released') === (form !== 'skipped')) return;
     args.findings.add('sdk-release', `${holding.who}: the grant is ${holder.state} after a ${form} release operation`);
   }
