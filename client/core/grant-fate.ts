@@ -2,7 +2,7 @@
 
 /**
  * - `held`: the client knows of no loss.
- * - `suspect`: a release or transaction was refused, so the lock is not cached. After `fenced`, its lease proves nothing.
+ * - `suspect`: a release or transaction was refused, so the lock is not cached.
  * - `committing`, `releasing`: a transaction with `releaseOp`, or a release request, has no result yet.
  * - `committingGone`, `releasingGone`: the cluster has also reported the lock as gone. Only the result shows why.
  * - `committingExpired`: the lease has ended, which aborts the signals. The transaction may still have come first.
@@ -15,14 +15,14 @@ type PendingFate = 'committing' | 'committingGone' | 'committingExpired' | 'rele
 type FinalFate = 'released' | 'unproven' | 'lost' | 'evicted';
 
 /**
- * - `gone`: the cluster reports that it no longer has the lock. `fenced`: one of a transaction's guards has failed.
+ * - `gone`: the cluster reports that it no longer has the lock.
  * - `leaseEnded`: the lease has ended, and proves no release. `forfeit`: the callback has overrun its `stopTimeout`.
  * - `commit`, `release`: the holder gives the lock up. `cache`: the client keeps it for reuse, and its lease proves it.
  * - Their results: `confirmed`; `absent`, if the cluster did not have the lock; `refused`, if nothing was released;
  *   `guarded`, if a transaction only required the lock; and without a response, `provedByLease` or `unanswered`.
  */
 export type FateEvent =
-  | ('gone' | 'fenced' | 'leaseEnded' | 'forfeit' | 'commit' | 'release' | 'cache')
+  | ('gone' | 'leaseEnded' | 'forfeit' | 'commit' | 'release' | 'cache')
   | ('confirmed' | 'absent' | 'refused' | 'guarded' | 'provedByLease' | 'unanswered');
 
 /**
@@ -41,7 +41,6 @@ export const TRANSITIONS: { readonly [State in Fate]?: Row } = {
     gone: ['evicted', 'gone'],
     leaseEnded: ['lost', 'gone'],
     forfeit: ['lost', 'afterDelay'],
-    fenced: ['suspect'],
     commit: ['committing'],
     release: ['releasing'],
     cache: ['released', 'cached'],

@@ -92,6 +92,7 @@ export class Grant implements AsyncDisposable {
   #onLoss: (() => void) | undefined;
   /** Returns whether the lease proves that the lock was held when its release or transaction began. */
   #isProved: (() => boolean) | undefined;
+  /** After a guard of one of its transactions has failed, the lock is not cached, and its lease proves nothing. */
   #wasFenced = false;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
@@ -281,7 +282,7 @@ export class Grant implements AsyncDisposable {
     this.#wasFenced = true;
     const isOnlyGuard = guards?.every((guard) => 'name' in guard && guard.token === this.token) === true;
     // Another client may be connected to a cluster that never had this lock.
-    this.#on(isOnlyGuard && sender === this.#args.deps.caller ? 'gone' : 'fenced');
+    if (isOnlyGuard && sender === this.#args.deps.caller) this.#on('gone');
   }
 
   /** @internal */
