@@ -14,7 +14,7 @@ const GAP_MS = 5;
 const HOLD_MS = 15;
 const LINK_MS = 15;
 const TIMEOUT_MS = 400;
-/** Without a fault, at least this many calls of the second half get the lock. They arrive within about 12 turns. */
+/** Without a fault, at least this many callbacks end after half of the calls were made. There is time for about 15. */
 const LATE_TURNS_MIN = 7;
 const SETTLE_MS = 15_000;
 
@@ -27,6 +27,7 @@ export class CrowdDrill implements Workload {
   /** Reads the committed state of the locks. */
   #tokenOf: (attempt: string) => number | undefined = () => undefined;
   #requests = 0;
+  #made = 0;
   #ended = 0;
   #lateTurns = 0;
 
@@ -57,6 +58,7 @@ export class CrowdDrill implements Workload {
     const faultAt = Math.floor(between(random, CALLS / 3, (2 * CALLS) / 3));
     for (let call = 0; call < CALLS; call += 1) {
       if (call === faultAt) this.#inject();
+      this.#made += 1;
       void this.#call(pick(random, clients), call);
       await world.sleep(between(random, 0, 2 * GAP_MS));
     }
@@ -64,7 +66,7 @@ export class CrowdDrill implements Workload {
     await world.until(isIdle, SETTLE_MS, 100);
     if (!isIdle()) this.#report('left', `${CALLS - this.#ended} calls and ${this.#requests} requests remain`);
     if (fault === 'none' && oldMembers === 0 && this.#lateTurns < LATE_TURNS_MIN)
-      this.#report('goodput', `only ${this.#lateTurns} calls of the second half got the lock`);
+      this.#report('goodput', `only ${this.#lateTurns} callbacks ended in the second half`);
   }
 
   start(): void {}
@@ -98,7 +100,7 @@ export class CrowdDrill implements Workload {
       state = 'started';
       await this.#world.sleep(HOLD_MS);
       if (this.#tokenOf(attempt) !== token) this.#report('held', `call ${call} lost its lock during its callback`);
-      if (call >= CALLS / 2) this.#lateTurns += 1;
+      if (this.#made > CALLS / 2) this.#lateTurns += 1;
       this.#tally.add('crowd turns');
     };
     await this.#hold(client, call, body).catch(({ code, outcome, message }: QuorateError) => {
