@@ -2,13 +2,13 @@
  * Runs one seeded workload with and without load shedding, on a cluster that has room, and compares each call.
  * QUORATE_SHEDDING_SEEDS sets the number of seeds.
  */
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { LoadControl } from '../../../client/core/load-control.js';
 import type { Client } from '../../../client/index.js';
-import { testCluster } from '../../../testing/index.js';
 import { between, pick, streamOf } from '../../../testing/virtual/draws.js';
 import { Bottleneck } from '../bottleneck.js';
 import { advanceExactly } from '../fixture-internals.js';
+import { startCluster } from '../fixture.js';
 
 const SEEDS = Number(process.env['QUORATE_SHEDDING_SEEDS'] ?? 20);
 const TICK_MS = 20;
@@ -23,7 +23,7 @@ const CALLS: readonly ((client: Client, name: string, timeout: number) => Promis
 /** Returns the duration of each call, which is Infinity if it has failed. */
 async function play(seed: number): Promise<readonly number[]> {
   const random = streamOf(seed, 'shedding');
-  await using cluster = await testCluster({ seed, members: seed % 3 === 0 ? 3 : 1, stallTimeout: Infinity });
+  const cluster = await startCluster({ seed, members: seed % 3 === 0 ? 3 : 1, stallTimeout: Infinity });
   const link = new Bottleneck(cluster, pick(random, [2_000, 20_000]));
   const client = await link.connect('client');
   const durations: number[] = [];
@@ -79,7 +79,8 @@ async function play(seed: number): Promise<readonly number[]> {
 }
 
 it.each(Array.from({ length: SEEDS }, (_, seed) => seed))('shedding harms no call with seed %i', async (seed) => {
-  using drops = vi.spyOn(LoadControl.prototype, 'drops');
+  const drops = vi.spyOn(LoadControl.prototype, 'drops');
+  onTestFinished(() => drops.mockRestore());
   const shed = await play(seed);
   const hasDropped = drops.mock.results.some(({ value }) => value === true);
   drops.mockReturnValue(false);
