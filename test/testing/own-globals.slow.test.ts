@@ -67,6 +67,18 @@ it('a stub of process.exit receives the calls of an instance, except during a de
   expect([codes, cluster.timeline.at(-1)]).toEqual([[3], expect.stringContaining('a exits')]);
 });
 
+it('the bound process.exit that Vitest installs after the first file of a worker is no stub', async () => {
+  const original: unknown = Reflect.get(process, 'exit');
+  const codes: number[] = [];
+  const exit = (code: number) => codes.push(code);
+  Reflect.set(process, 'exit', exit.bind(process));
+  onTestFinished(() => void Reflect.set(process, 'exit', original));
+  const cluster = await startCluster(OPTIONS);
+  cluster.spawn('a', () => process.exit(3));
+  await cluster.advance(500);
+  expect([codes, cluster.timeline.at(-1)]).toEqual([[], expect.stringContaining('a exits')]);
+});
+
 it('a frozen logger receives the warnings of a client, and an incomplete one is refused', async () => {
   const cluster = await startCluster();
   const logger = Object.freeze({

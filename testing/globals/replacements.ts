@@ -20,10 +20,7 @@ type Replacement = readonly [owner: object, name: string, handler: ProxyHandler<
 type WriteListener = (instance: Instance, stack: string) => void;
 
 const REAL = Symbol('real');
-/**
- * Identifies the `process.exit` of Node.js or of the test runner, as opposed to a stub that a test installs later. It is
- * the source text, because a runner may install its function again for each file.
- */
+/** The source text of `process.exit` before any test. A test runner may install its function again for each file. */
 const EXIT_AT_IMPORT = String(Reflect.get(process, 'exit'));
 
 /** Installs the proxies, and reports the instances' writes to TCP sockets. Returns a function that undoes this. */
@@ -181,9 +178,16 @@ function temporalReplacements(): readonly Replacement[] {
   });
 }
 
+/** Returns whether a test has replaced `process.exit`. Between files, a runner may restore that of Node.js, also bound. */
+function isExitStubbed(): boolean {
+  const exit = Reflect.get(process, 'exit');
+  if (Reflect.get(exit, 'mock') !== undefined) return true;
+  const source = String(exit);
+  return source !== EXIT_AT_IMPORT && !source.includes('reallyExit') && exit.name !== 'bound exit';
+}
+
 function shutdownReplacements(): readonly Replacement[] {
-  const current = Reflect.get(process, 'exit');
-  const isStubbed = String(current) !== EXIT_AT_IMPORT || Reflect.get(current, 'mock') !== undefined;
+  const isStubbed = isExitStubbed();
   const count: Virtual = (instance, event: unknown, listener: unknown) =>
     event === 'SIGTERM' && listener === undefined ? countSigtermListeners(instance) : REAL;
   const removeAll: Virtual = (instance, event: unknown) => {
