@@ -72,6 +72,12 @@ export class DroppedCalls {
     if (signal !== undefined) entry.forget = onAbort(signal, () => this.#reject(entry, canceled(signal)));
   }
 
+  /** Drops a call that has no promise yet, and returns its result. */
+  refuse(timeoutMs: number, signal: Drop['signal'], timeoutReason: Drop['timeoutReason']): Promise<never> {
+    const deadlineAt = this.#deps.clock.now() + timeoutMs;
+    return new Promise((_, reject) => this.add({ deadlineAt, signal, timeoutReason, reject }));
+  }
+
   /** Rejects all dropped calls now. */
   close(): void {
     this.#deadlines.expireAll();

@@ -31,6 +31,8 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   field: number;
   body: Buffer;
   readonly traceparent: string | undefined;
+  /** The monotonic time at which the application made the call. */
+  startedAt = 0;
   /** The timeout that is sent to the member. `markSent` sets it each time the request is sent. */
   timeoutMs = 0;
   /** The address of the member that the request was last sent to. */

@@ -8,6 +8,10 @@
 
 /** A sample covers at least this time and this many responses. In the rates, older samples fade by `decay`. */
 const SAMPLE = { ms: 50, responses: 8, decay: 0.75 } as const;
+/** A sample with idle periods counts for at most this long, or for the sum of its response times. */
+const IDLE_SAMPLE_MS = 1_000;
+/** The estimate of the wait behind the backlog is at most this many measured response times. */
+const WAIT_RESPONSES_MAX = 4;
 /** Two measurements differ if one is this many times the other. */
 const MARGIN = 1.125;
 /**
@@ -93,8 +97,7 @@ export class LoadControl {
     this.#sample = { startedAt: now, responses: 0, totalMs: 0, expired: 0 };
     const responseMs = totalMs / responses;
     const recent = this.#recent;
-    // An idle hour shows nothing about the rate.
-    const ms = Math.min(now - startedAt, Math.max(totalMs, END.ms));
+    const ms = Math.min(now - startedAt, Math.max(totalMs, IDLE_SAMPLE_MS));
     const backlog = this.requests() + this.waitingLocks;
     const isQueued = expired > 0 || backlog > SESSION_WINDOW;
     // A queue in the cluster keeps the responses coming, whereas a stall or a slower link interrupts them.
@@ -106,7 +109,7 @@ export class LoadControl {
     this.#baseMs = Math.min(this.#baseMs, responseMs);
     const overload = this.#overloadAt(now);
     if (this.#grows(now, backlog, responseMs, isQueued)) {
-      const waitMs = Math.min(backlog / this.#bestRate, responseMs * RISES.count);
+      const waitMs = Math.min(backlog / this.#bestRate, responseMs * WAIT_RESPONSES_MAX);
       const missedMs = Math.max(waitMs, overload?.missedMs ?? 0);
       this.#overload = {
         capacity: Math.min(this.#bestRate, overload?.capacity ?? Infinity),

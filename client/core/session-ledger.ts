@@ -28,7 +28,6 @@ export abstract class LedgerEntry extends WheelEntry {
   readonly isLongPoll: boolean = false;
   /** Marks a long poll that blocks no caller, such as for the loss of a lock. It is sent after all other requests. */
   readonly isLowPriority: boolean = false;
-  startedAt = 0;
   /** The write's sequence number in the session. 0 for reads and for writes that were never sent. */
   sequence = 0;
   /** The request number of the latest attempt. Replies are matched to requests by this number. */

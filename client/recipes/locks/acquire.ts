@@ -168,9 +168,7 @@ function surplusRefusal(deps: GrantDeps, spec: GrantSpec, options: AcquireOption
   const { timeout, signal } = options;
   if (timeout === undefined || spec.steal === true || WHILE_CROWDED in options || signal?.aborted === true)
     return undefined;
-  if (!deps.crowds.isSurplus(spec, options)) return undefined;
-  const deadlineAt = deps.clock.now() + timeout;
-  return new Promise((_, reject) => deps.dropped.add({ deadlineAt, signal, timeoutReason: 'held', reject }));
+  return deps.crowds.isSurplus(spec, options) ? deps.dropped.refuse(timeout, signal, 'held') : undefined;
 }
 
 /** Reports the options that would have no effect. */

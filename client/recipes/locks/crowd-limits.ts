@@ -12,9 +12,10 @@ import type { AcquireFields } from '../../wire/grant-wire.js';
 const SHORTFALLS = { count: 2, share: 1 / 4, turnMs: 100 } as const;
 /**
  * The limit settles where two of three waiters get the lock. It falls more slowly than waiters leave, so that new ones keep
- * arriving. A grant within half of the timeout shows room, and multiplies the limit by `growth`.
+ * arriving. A grant within half of the timeout shows room, and multiplies the limit by `growth`. A timeout first lowers the
+ * limit to the remaining waiters plus `headroom`.
  */
-const LIMIT = { min: 3, perTimeout: 2 / 3, perGrant: 1 / 3, growth: 1.5 } as const;
+const LIMIT = { min: 3, headroom: 2, perTimeout: 2 / 3, perGrant: 1 / 3, growth: 1.5 } as const;
 
 type Lock = Pick<AcquireFields, 'names' | 'mode'> & { readonly weight?: number; readonly capacity?: number };
 
@@ -79,7 +80,7 @@ export class CrowdLimits {
         crowd.passedAt = now;
       } else if (end === 'late') {
         const limit = crowd.shortfalls < SHORTFALLS.count ? Infinity : crowd.limit;
-        crowd.limit = Math.max(LIMIT.min, Math.min(limit, crowd.waiters + 2) - LIMIT.perTimeout);
+        crowd.limit = Math.max(LIMIT.min, Math.min(limit, crowd.waiters + LIMIT.headroom) - LIMIT.perTimeout);
         crowd.timeoutMs = timeoutMs;
         const sinceMs = now - crowd.shortAt;
         if (sinceMs < timeoutMs * SHORTFALLS.share) return;

@@ -69,10 +69,8 @@ export class Admission {
     const { clock, load, dropped } = this.#deps;
     const { timeout = Infinity, signal } = options;
     if (ADMITTED in options || signal?.aborted === true) return undefined;
-    const now = clock.now();
-    if (!(timeout > 0 && load.drops(now, timeout, kind))) return undefined;
-    const timeoutReason = kind === 'lock' ? 'unreachable' : undefined;
-    return new Promise((_, reject) => dropped.add({ deadlineAt: now + timeout, signal, timeoutReason, reject }));
+    if (!(timeout > 0 && load.drops(clock.now(), timeout, kind))) return undefined;
+    return dropped.refuse(timeout, signal, kind === 'lock' ? 'unreachable' : undefined);
   }
 
   /**
