@@ -4,6 +4,9 @@
  * them. A new finding gets a code and numeric fields in diagnosis.proto instead, as `StuckWork` and `ResourceUse` have.
  */
 
+/** The reason with which a stopped member refuses its peers' streams. They report it as the problem of that peer. */
+export const OTHER_HISTORY = "this member's log has another history than its cluster's";
+
 /** The fields of each code. */
 interface Findings {
   'no-leader': { duration: string; obstacle: string };

@@ -18,7 +18,7 @@ export class PeerNetwork extends VirtualNetwork {
   readonly #running = new Map<NodeId, MemberProcess>();
   readonly #snapshots: SnapshotStreams;
 
-  constructor(time: VirtualTime, seed: number, timeline: Timeline) {
+  constructor(time: VirtualTime, seed: number, timeline: Pick<Timeline, 'add'>) {
     super(time, streamOf(seed, 'network'));
     this.#snapshots = new SnapshotStreams({
       time,

@@ -161,8 +161,8 @@ groups:
         expr: quorate_cluster_conflict == 1
         labels: { severity: critical }
         annotations:
-          summary: Member {{ $labels.instance }} has found a second cluster among its peers. A lock may have had two holders.
-          description: The member's log names both clusters, and shows whether the member has stopped. Keep one cluster, and stop the other.
+          summary: Member {{ $labels.instance }} has found a second cluster or another history among its peers. A lock may have had two holders.
+          description: The member's log shows whether the member has stopped, and how to keep one of the two.
       # Only the leader reports stuck work. The maximum over the members keeps an alert firing when the leader changes.
       - alert: QuorateScheduleFailing
         expr: max by (namespace, job) (quorate_work_stuck{problem="schedule-failing"}) > 0

@@ -10,6 +10,7 @@ import { forcedIdentity, readIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import { forceNewCluster } from './force-new-cluster.js';
 import { findLivePeer } from './live-peers.js';
+import { checkLogFault } from './log-fault.js';
 import type { OpenedStore } from './open-store.js';
 import { resyncState } from './resync-state.js';
 import { bootstrappedId } from './rules/bootstrap-rules.js';
@@ -69,6 +70,7 @@ export async function loadMember(
     const newGuard = new SplitGuard({ config, identityFile, identity: newIdentity, certificates, logger });
     return { loaded: forced, machine, bootstrapDisks, guard: newGuard };
   }
+  checkLogFault(identity.logFault);
   if (found.divergedIndex === undefined) return { loaded: found, machine, bootstrapDisks, guard };
   const { initialCluster } = config;
   machine.discardData();

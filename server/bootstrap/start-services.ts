@@ -14,6 +14,7 @@ import { LearnerPromotion } from '../membership/learner-promotion.js';
 import { MissingMembers } from '../membership/missing-members.js';
 import { Peers } from '../membership/peers.js';
 import { ScaleDown } from '../membership/scale-down.js';
+import { termFloorAt } from '../node/options.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
@@ -97,6 +98,7 @@ export async function buildServices(
       logBytesMax: heap.budget.logBytesMax,
       logEntriesMax: heap.budget.logEntriesMax,
       learnersMax: config.maxLearners,
+      termFloor: termFloorAt(clock.wallTime()),
       checkInvariants: config.checkInvariants,
     },
   });

@@ -1,5 +1,6 @@
 /** The startup sequence of a member, from top to bottom. Each step has its own file in this folder. */
 import { resolveSrv } from 'node:dns/promises';
+import { OTHER_HISTORY } from '#common/member-findings.js';
 import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
@@ -13,6 +14,7 @@ import { moveDataAside } from '../membership/scale-down.js';
 import { apiAccess, type ReadScale, scaleReader } from '../membership/stateful-set.js';
 import { MetricsPage } from '../metrics/metrics-page.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
+import { BootstrapPeerServer } from '../rpc/peer/describe.js';
 import { Stats } from '../stats/stats.js';
 import { DiskCalls } from '../storage/disk-calls.js';
 import { openCertificates } from '../wiring/certificates.js';
@@ -22,6 +24,7 @@ import { StartupPeerPort } from './cluster-info.js';
 import type { ResolveSrv } from './dns-discovery.js';
 import { checkEtcdData } from './etcd-data.js';
 import { loadMember } from './load-member.js';
+import { OTHER_HISTORY_MESSAGE } from './log-fault.js';
 import { openStore } from './open-store.js';
 import { isRemovedError, recordRemoval } from './removal.js';
 import { replaceIfCorrupt } from './replace-corrupt-member.js';
@@ -56,7 +59,7 @@ export async function startMember(config: ServerConfig, dependencies: ServerDepe
     return await startOnDisk(config, context).catch(async (error: unknown) => {
       context.peerPort.close();
       const isConflict = error instanceof FatalError && error.reason === 'clusterConflict';
-      if (isConflict && probes.urls.length > 0) return reportConflict(error, context);
+      if (isConflict && probes.urls.length > 0) return reportConflict(error, config, context);
       if (!(await replaceIfCorrupt(error, config, { certificates: certificates.peer, logger }))) throw error;
       return startOnDisk(config, context);
     });
@@ -69,10 +72,19 @@ export async function startMember(config: ServerConfig, dependencies: ServerDepe
 }
 
 /** Serves only probes and metrics until the member is stopped, because a process that exits could export no reason. */
-async function reportConflict({ message }: FatalError, { page, logger, signal }: StartContext): Promise<never> {
+async function reportConflict({ message }: FatalError, config: ServerConfig, context: StartContext): Promise<never> {
+  const { page, certificates, logger, signal } = context;
   page.reportConflict();
-  const wait = new StartupWait(CONFLICT_LOG_INTERVAL_MS, signal);
-  for (;;) await wait.pause(() => logger.error(message));
+  const deps = { certificates: certificates.peer, logger, clock: systemClock };
+  const peerPort = new BootstrapPeerServer(() => OTHER_HISTORY, deps, undefined, OTHER_HISTORY);
+  try {
+    // The peers pass the reason on to `quoratectl doctor`.
+    if (message === OTHER_HISTORY_MESSAGE) await peerPort.listen(config.listenPeerUrls);
+    const wait = new StartupWait(CONFLICT_LOG_INTERVAL_MS, signal);
+    for (;;) await wait.pause(() => logger.error(message));
+  } finally {
+    peerPort.close();
+  }
 }
 
 async function createContext(config: ServerConfig, dependencies: ServerDependencies): Promise<StartContext> {

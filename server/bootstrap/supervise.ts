@@ -5,6 +5,7 @@ import type { RunningServer } from '../host/running-server.js';
 import { systemClock, waitAtMost } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Fatal } from '../node/fatal.js';
+import { OTHER_HISTORY_MESSAGE, recordLogFault } from './log-fault.js';
 import { moveClients } from './move-clients.js';
 import type { IdentityFile } from '../storage/data-dir/identity.js';
 import { Scrubber } from '../storage/scrubber.js';
@@ -28,6 +29,7 @@ export function supervise(
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   // A test's clock may never advance, so a shutdown must not wait for its timers.
   const isRealTime = clock === systemClock;
+  let failure: Fatal | undefined;
   let stopping: Promise<void> | undefined;
   const stop = async (graceMs: number): Promise<void> => {
     for (const task of [guard, missing, ...tasks, scrubber]) task.stop();
@@ -38,6 +40,10 @@ export function supervise(
     const drained = Promise.all([transferred, clients.stop(graceMs), tasksEnded()]);
     // The guard writes the identity file too, so it must end first.
     await Promise.all([drained, guard.ended().then(() => recordIfRemoved(removed, drained, identityFile, logger))]);
+    if (failure !== undefined)
+      await recordLogFault(identityFile, failure).catch((error: unknown) =>
+        logger.error('cannot record the fault in identity.json: do not start this member again', { error }),
+      );
     try {
       await node.stop({ isGraceful: isRealTime });
     } finally {
@@ -61,6 +67,8 @@ export function supervise(
   const fail = (fatal: Fatal): Promise<void> => {
     const reason = exitReasonForFatal(fatal);
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
+    if (fatal.cause === 'otherHistory') logger.error(OTHER_HISTORY_MESSAGE);
+    failure = fatal;
     return end(reason);
   };
   void firstFatal([scrubber.corruption, corruption], node.fatal).then(fail);

@@ -31,7 +31,7 @@ export const exitCodes = {
   stateDiffers: 13,
   /** The data does not fit into the Node.js heap limit. */
   memoryTooSmall: 14,
-  /** The member found another cluster among its peers. It does not serve until an operator has chosen one of the two. */
+  /** The member found another cluster or history among its peers. It does not serve until an operator has chosen one. */
   clusterConflict: 15,
 } as const satisfies Readonly<Record<string, number>>;
 

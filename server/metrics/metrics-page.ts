@@ -52,7 +52,7 @@ export class MetricsPage {
     addCertificateMetrics(this.#ofProcess, certificates);
     this.#ofProcess.gauge(
       'quorate_cluster_conflict',
-      '1 if this member has found a second cluster among its peers.',
+      '1 if this member has found a second cluster or another history among its peers.',
       () => Number(this.#hasConflict()),
     );
     // Startup can wait indefinitely for peers or the disk. Export has_leader=0 now: a missing series raises no alert.

@@ -2,15 +2,15 @@
 import { InvariantError } from '#common/assert.js';
 import { HeapError } from '../lib/heap-account.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
-import { LostEntriesError } from '../raft/log.js';
+import { LostEntriesError, OtherHistoryError } from '../raft/log.js';
 import { StorageCorruptionError } from '../storage/storage-errors.js';
 
 export interface Fatal {
   /**
    * `newerRelease`: the cluster uses a feature that this release lacks. `stateDiffers`: this member's state hash
-   * differs from its peers'. `memory`: the state does not fit in the heap.
+   * differs from its peers'. `memory`: the state does not fit in the heap. `otherHistory`: see OtherHistoryError.
    */
-  readonly cause: 'storage' | 'invariant' | 'newerRelease' | 'stateDiffers' | 'memory';
+  readonly cause: 'storage' | 'invariant' | 'newerRelease' | 'stateDiffers' | 'otherHistory' | 'memory';
   readonly error: unknown;
 }
 
@@ -20,18 +20,20 @@ export function diskFailure(error: unknown): Fatal {
 }
 
 /**
- * Classifies an exception from the node's loop. It counts as a bug, unless it reports log entries lost from the disk, a
+ * Classifies an exception from the node's loop. It counts as a bug, unless it reports lost or contradicted log entries, a
  * lack of memory, or data from a newer release.
  */
 export function loopFailure(error: unknown): Fatal {
+  if (error instanceof OtherHistoryError) return { cause: 'otherHistory', error };
   if (error instanceof LostEntriesError) return { cause: 'storage', error: lostEntriesError(error) };
   return { cause: classifyFatal(error, 'invariant'), error };
 }
 
-function lostEntriesError({ confirmed, last }: LostEntriesError): StorageCorruptionError {
+function lostEntriesError(cause: LostEntriesError): StorageCorruptionError {
+  const { confirmed, last } = cause;
   const message = `this member has confirmed log entry ${confirmed}, and its log ends at ${last}: its data directory is an old copy, or has \
 lost writes. Remove this member from its cluster, and add it again with an empty data directory`;
-  return new StorageCorruptionError(message, last);
+  return new StorageCorruptionError(message, last, { cause });
 }
 
 function classifyFatal(error: unknown, otherwise: Fatal['cause']): Fatal['cause'] {

@@ -26,6 +26,8 @@ export interface NodeOptions {
   readonly leaseCheckpointMs?: number;
   /** Interval between the leader's state hash checks. Default: 1 minute. */
   readonly stateCheckMs?: number;
+  /** See `termFloorAt`. Default: terms rise by one. */
+  readonly termFloor?: number;
   /** Whether to check the Raft core's invariants after every loop iteration. */
   readonly checkInvariants: boolean;
   /** Default: the feature levels of this release. */
@@ -55,6 +57,16 @@ export function requestTimeoutMs(options: NodeOptions): number {
   return 5_000 + 2 * options.electionMs;
 }
 
+const TERM_EPOCH_MS = Date.UTC(2026, 0);
+
+/**
+ * Returns the lowest term in which a member that restarts at `wallMs` campaigns until it has known a leader. The disks
+ * may be restored copies, so the term must exceed those that they have forgotten. See docs/adr/0052-restored-volumes.md.
+ */
+export function termFloorAt(wallMs: number): number {
+  return Math.floor((wallMs - TERM_EPOCH_MS) / 1_000);
+}
+
 export function raftConfig(options: NodeOptions, id: NodeId, boot: number): RaftConfig {
   assert(options.electionMs >= 2 * options.heartbeatMs, 'electionMs >= 2 * heartbeatMs', {
     electionMs: options.electionMs,
@@ -65,6 +77,7 @@ export function raftConfig(options: NodeOptions, id: NodeId, boot: number): Raft
     ...options.raft,
     id,
     boot,
+    termFloor: boot > 1 ? (options.termFloor ?? 0) : 0,
     heartbeatTicks: TICKS_PER_HEARTBEAT,
     electionTicks: Math.round(options.electionMs / tickMs(options)),
   };

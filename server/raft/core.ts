@@ -46,6 +46,8 @@ export class Core {
   vote: NodeId;
   role: Role = 'follower';
   leader: NodeId = NO_NODE;
+  /** `config.termFloor` until this member has known a leader, and then 0. */
+  termFloor: Term;
 
   /** Ticks since the leader's last message (follower), election start (candidate) or last CheckQuorum (leader). */
   electionElapsed = 0;
@@ -78,6 +80,7 @@ export class Core {
     this.config = config;
     this.random = random;
     this.term = init.hardState.term;
+    this.termFloor = config.termFloor ?? 0;
     this.vote = init.hardState.vote;
     this.log = new RaftLog({
       start: init.start,
@@ -117,11 +120,16 @@ export class Core {
   get hasLiveLeader(): boolean {
     return this.leader !== NO_NODE && this.electionElapsed < this.config.electionTicks;
   }
+  /** Whether the log ends with an entry of the current leader, and so is a prefix of that leader's log (Raft §5.3). */
+  get hasMatchedLeader(): boolean {
+    return this.leader !== NO_NODE && this.log.lastTerm === this.term;
+  }
 
   becomeFollower(term: Term, leader: NodeId): void {
     this.#reset(term);
     this.role = 'follower';
     this.leader = leader;
+    if (leader !== NO_NODE) this.termFloor = 0;
   }
 
   /** Starts a pre-vote. The term stays unchanged, so a partitioned member disrupts nothing (Thesis §9.6). */
@@ -133,7 +141,8 @@ export class Core {
 
   becomeCandidate(): void {
     assert(this.role !== 'leader', 'a leader does not campaign');
-    this.#reset(this.term + 1);
+    const floor = this.conf.voters.length > 1 ? this.termFloor : 0;
+    this.#reset(Math.max(this.term + 1, floor));
     this.role = 'candidate';
     this.vote = this.id;
   }
@@ -143,6 +152,7 @@ export class Core {
     this.#reset(this.term);
     this.role = 'leader';
     this.leader = this.id;
+    this.termFloor = 0;
   }
 
   resetElectionTimeout(): void {

@@ -2,6 +2,7 @@
 import { assert } from '#common/assert.js';
 import { type Core, NO_NODE } from './core.js';
 import { yieldTo } from './early-election.js';
+import { OtherHistoryError } from './log.js';
 import type { AppendRequest, EntryId, Heartbeat, InstallSnapshot, LogIndex, VoteRequest } from './types.js';
 
 /** Grants or refuses a vote. `message.term` equals this member's term; for a pre-vote it may be higher. */
@@ -29,11 +30,8 @@ export function handleVoteRequest(core: Core, message: VoteRequest): void {
 
 /** Handles any message from the leader of this term: becomes its follower and resets the election timer. */
 export function followLeader(core: Core, leader: bigint): void {
-  assert(core.role !== 'leader', 'two leaders in one term', { term: core.term, other: leader });
-  if (core.role !== 'follower' || core.leader !== leader) {
-    assert(core.leader === NO_NODE || core.leader === leader, 'two leaders in one term', { term: core.term, leader });
-    core.becomeFollower(core.term, leader);
-  }
+  if (core.leader === NO_NODE) core.becomeFollower(core.term, leader);
+  else if (core.leader !== leader) throw new OtherHistoryError('two leaders in one term', { term: core.term, leader });
   core.electionElapsed = 0;
 }
 
@@ -53,22 +51,27 @@ export function handleAppendRequest(core: Core, message: AppendRequest): void {
     if (fresh.index <= log.lastIndex) core.truncateAfter(fresh.index - 1);
     for (const entry of entries) if (entry.index >= fresh.index) core.append(entry);
   }
-  const lastNew = Math.max(message.prevIndex + message.entries.length, commitIndex);
+  const lastNew = matchedIndex(core, message.prevIndex + message.entries.length);
   log.commitTo(Math.min(message.commit, lastNew));
   accept(core, message.from, lastNew);
 }
 
 /**
- * Asserts that the leader's entries match this member's committed entries. A mismatch means that a disk was lost or
- * corrupted, and continuing would make the members diverge permanently.
+ * Throws unless these entries of the current leader, in log order, match this member's committed entries. Continuing
+ * would make the members diverge permanently.
  */
-function assertCommittedAgree(core: Core, ids: readonly EntryId[]): void {
-  const { log } = core;
+export function assertCommittedAgree({ log }: Core, ids: readonly EntryId[]): void {
   for (const { term, index } of ids) {
     if (index > log.commitIndex) return;
-    const own = log.termAt(index);
-    assert(own === undefined || own === term, 'a leader contradicts a committed entry', { index, term, own });
+    // The term of a trimmed entry is at most that of the log's start.
+    const own = log.termAt(index) ?? Math.min(term, log.startTerm);
+    if (own !== term) throw new OtherHistoryError('a leader contradicts a committed entry', { index, term, own });
   }
+}
+
+/** Returns the index to acknowledge. After a restore, the leader may lack committed entries that it has not sent. */
+function matchedIndex(core: Core, sentIndex: LogIndex): LogIndex {
+  return core.hasMatchedLeader ? Math.max(sentIndex, core.log.commitIndex) : sentIndex;
 }
 
 function accept(core: Core, to: bigint, index: LogIndex): void {
@@ -131,5 +134,5 @@ export function handleInstallSnapshot(core: Core, message: InstallSnapshot): voi
   assertCommittedAgree(core, [meta]);
   // The log already contains the snapshot's last entry, so keep the log and skip the installation.
   log.commitTo(meta.index);
-  accept(core, message.from, log.commitIndex);
+  accept(core, message.from, matchedIndex(core, meta.index));
 }

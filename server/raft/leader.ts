@@ -149,6 +149,8 @@ export function handleAppendResponse(core: Core, message: AppendResponse): void 
     progress.rejected(message.index, hint.index);
     return;
   }
+  // A restored follower of release 0.5 or older acknowledges its commit index, even if this log ends before it.
+  if (message.index > core.log.lastIndex) return;
   const hasAdvanced = progress.acknowledged(message.index);
   if (progress.mode === 'probe') progress.probeAnswered(hasAdvanced);
   // Leave snapshot mode as soon as the peer can catch up from the log, whatever the outcome of the transfer.

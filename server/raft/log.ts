@@ -31,6 +31,9 @@ export interface LogInit {
   readonly appliedIndex: LogIndex;
 }
 
+/** A message contradicts what this member has committed or seen, so a disk of the cluster has returned to a copy. */
+export class OtherHistoryError extends InvariantError {}
+
 /** The leader's commit index shows that this member lost entries that it had acknowledged (disk fault or bug). */
 export class LostEntriesError extends InvariantError {
   constructor(

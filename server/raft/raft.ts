@@ -10,6 +10,7 @@ import { type RaftConfig, assertConfig } from './config.js';
 import { Core, NO_NODE, type RaftInit } from './core.js';
 import { forgetLeader } from './early-election.js';
 import {
+  assertCommittedAgree,
   followLeader,
   handleAppendRequest,
   handleHeartbeat,
@@ -136,6 +137,9 @@ export class Raft {
   /** Leader only: whether the state machine has applied every membership change so far. */
   get isConfKnown(): boolean {
     return this.#core.isConfKnown;
+  }
+  get hasMatchedLeader(): boolean {
+    return this.#core.hasMatchedLeader;
   }
   /** The target of the leadership transfer in progress, or 0n. Proposals are rejected during a transfer. */
   get transferee(): NodeId {
@@ -272,6 +276,11 @@ export class Raft {
       return;
     }
     this.#dispatch(message);
+  }
+
+  /** Throws OtherHistoryError if the current leader has appended `entry` in place of one that is committed here. */
+  checkLeaderEntry(entry: EntryId): void {
+    if (entry.term === this.#core.term) assertCommittedAgree(this.#core, [entry]);
   }
 
   /** Whether work is queued for `ready()`. It ignores the appends that a leader generates only inside `ready()`. */
@@ -470,6 +479,8 @@ export class Raft {
         return isLeader ? undefined : campaign(core, true);
       case 'readIndexResponse':
         if (core.forwardedReads.delete(message.token)) {
+          // A read index always names an entry of the leader's own term.
+          this.checkLeaderEntry({ term: message.term, index: message.index });
           core.reads.push({ token: message.token, index: message.index });
         }
         return;

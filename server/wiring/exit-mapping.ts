@@ -54,6 +54,7 @@ const reasons: Readonly<Record<Fatal['cause'], ExitReason>> = {
   invariant: 'invariantBroken',
   newerRelease: 'newerRelease',
   stateDiffers: 'stateDiffers',
+  otherHistory: 'clusterConflict',
   memory: 'memoryTooSmall',
 };
 

@@ -1,5 +1,5 @@
-/** Operator mistakes that could leave two clusters at the same addresses, with real members. */
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+/** Operator mistakes that could leave two clusters or histories at the same addresses, with real members. */
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
@@ -71,6 +71,12 @@ async function machines({ expect, onTestFinished }: TestContext) {
     start,
     stop,
     erase,
+    /** Copies a stopped member's data directory, and resolves with a function that restores the copy. */
+    async copy(name: Name): Promise<() => Promise<void>> {
+      const [live, copy] = [join(folder, name), join(folder, `${name}.copy`)];
+      await cp(live, copy, { recursive: true });
+      return () => erase(name).then(() => cp(copy, live, { recursive: true }));
+    },
     listed: `--initial-cluster=${list}`,
     logged: (name: Name, text: string) => expect.poll(() => logs[name], { timeout: 30_000 }).toContain(text),
     identity: async (name: Name) => JSON.parse(await readFile(join(folder, name, 'identity.json'), 'utf8')),
@@ -335,5 +341,36 @@ describe.concurrent('split-brain protection', { timeout: 120_000 }, () => {
     await changeMembership(b, memberAdd, { peerURLs: [site.urls.a], isLearner: true });
     await context.expect.poll(() => site.logs.a.split('peer refused').length, { timeout: 30_000 }).toBeGreaterThan(6);
     await write(a, 'still serving');
+  });
+});
+
+describe.concurrent('a member on a restored volume', () => {
+  it('stays out with a newer copy than the majority, until the operator chooses its history', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    await site.runOriginal();
+    const restores = [await site.copy('a'), await site.copy('b')];
+    const [, later] = await Promise.all([site.start('b'), site.start('c')]);
+    await write(later, 'only in the newest copy');
+    await site.stop(...NAMES);
+    // Terms follow the wall clock in seconds.
+    const stoppedAt = Date.now();
+    await expect.poll(() => Date.now() - stoppedAt).toBeGreaterThan(3_000);
+    for (const restoreCopy of restores) await restoreCopy();
+    const [a] = await Promise.all([site.start('a'), site.start('b')]);
+    await write(a, 'acknowledged');
+
+    expect(await (await site.start('c')).done).toBe('clusterConflict');
+    expect(site.logs.c).toContain('quoratectl members replace');
+    expect(await site.identity('c')).toMatchObject({ formatVersion: 5, logFault: 'otherHistory' });
+    await expect(site.start('c')).rejects.toMatchObject({ reason: 'clusterConflict' });
+    site.start('c', { 'listen-metrics-urls': 'http://127.0.0.1:0' }).catch(() => undefined);
+    const doctor = async () => (await runCtl([`--endpoints=${a.clientUrls.join()}`, 'doctor', '-o', 'raw'])).output;
+    await expect.poll(doctor).toContain('critical other-history');
+    expect(await read(a)).toBe('acknowledged');
+
+    await site.stop(...NAMES);
+    expect(await read(await site.start('c', { 'force-new-cluster': true }))).toBe('only in the newest copy');
+    expect(await site.identity('c')).not.toHaveProperty('logFault');
   });
 });

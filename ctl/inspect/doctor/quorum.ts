@@ -1,6 +1,6 @@
 /** Availability checks: a missing leader, unreachable or unready members, and broken peer links. */
 import type { PeerReport } from '@quorate/client';
-import { parseFinding } from '#common/member-findings.js';
+import { OTHER_HISTORY, parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
@@ -80,6 +80,7 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
     const peer = report?.peers.find((one) => one.id === id);
     return peer === undefined ? [] : [{ by, ...peer }];
   });
+  if (seen.some((peer) => peer.problem.includes(OTHER_HISTORY))) return otherHistory(member);
   const connectedPeer = seen.find(({ isConnected, silenceMs }) => isConnected && silenceMs < SILENCE_MS);
   const silenceMs = Math.max(0, ...seen.map((peer) => peer.silenceMs));
   const since =
@@ -101,6 +102,18 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
         ? `the cluster is available, and tolerates ${pluralize(spare, 'more failure')}`
         : 'the cluster is available, but loses its quorum if another voter fails',
     advice: adviceFor(id, isExpired, connectedPeer !== undefined),
+  };
+}
+
+function otherHistory({ id, name }: MemberView): Finding {
+  return {
+    level: 'critical',
+    code: 'other-history',
+    headline: `${shortName(name)} has another history`,
+    subjects: memberSubjects(name),
+    what: `${name} has stopped, because its log contradicts the leader's, as after a restore of volumes from different moments`,
+    effect: `the cluster lacks writes that ${name} has, and may issue their fencing tokens again`,
+    advice: `to keep the cluster's history, move the data directory of ${name} away, run \`quoratectl members replace ${id}\` (not needed with --peer-service), and restart it. To keep the other history, stop all members, and start ${name} with --force-new-cluster. Then back up the cluster and restore it, which raises the fencing tokens`,
   };
 }
 

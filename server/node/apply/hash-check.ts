@@ -19,7 +19,10 @@ import type { NodeOptions } from '../options.js';
 import type { PeerTransport, StateCheck } from '../ports.js';
 
 export interface HashCheckDeps {
-  readonly raft: Pick<Raft, 'id' | 'role' | 'term' | 'leader' | 'conf' | 'commitIndex' | 'isConfKnown'>;
+  readonly raft: Pick<
+    Raft,
+    'id' | 'role' | 'term' | 'leader' | 'conf' | 'commitIndex' | 'isConfKnown' | 'hasMatchedLeader'
+  >;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly store: Pick<MemberStore, 'hashes' | 'markDiverged'>;
   readonly clock: Pick<Clock, 'now'>;
@@ -164,6 +167,8 @@ export class HashCheck {
     const { raft, transport, store } = this.#deps;
     const request = this.#request;
     if (request === undefined || store.hashes.index < request.index) return;
+    // The hash of a restored member with another history differs too, but its data must not be replaced.
+    if (!raft.hasMatchedLeader) return;
     this.#request = undefined;
     const { from, index, sum } = request;
     if (from === raft.leader) store.hashes.follow(index, sum);

@@ -150,6 +150,8 @@ export class Serving {
     // A member recovers only at half the limit, so that a lag near the limit does not make the state flap.
     const lagMsMax = this.#state === 'serving' ? this.#toleratedMs : this.#toleratedMs / 2;
     if (!this.#isRecent(this.#contactAt)) this.#set('leaderless');
+    // The data of a member that has just started may be a restored copy with another history.
+    else if (this.#servedAt === -Infinity && !this.#raft.hasMatchedLeader) this.#set('lagging');
     else this.#set(!hasState || lagMs >= lagMsMax || this.#view?.isSlow === true ? 'lagging' : 'serving');
   }
 

@@ -15,7 +15,8 @@ import type { Attempt, Proposal, Proposals } from './proposals.js';
 import type { WriteAdmission } from './write-admission.js';
 
 export interface ProposalRouterDeps extends ConfChangesDeps {
-  readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit'> & ConfChangesDeps['raft'];
+  readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit' | 'hasMatchedLeader' | 'checkLeaderEntry'> &
+    ConfChangesDeps['raft'];
   readonly proposals: Proposals;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly level: Pick<ClusterLevel, 'reach'>;
@@ -120,8 +121,9 @@ export class ProposalRouter {
   }
 
   takeResult({ term, boot, accepted, refused }: ForwardResult): void {
-    const { proposals } = this.#deps;
+    const { proposals, raft } = this.#deps;
     if (boot !== this.#deps.boot) return;
+    if (!raft.hasMatchedLeader) for (const { index } of accepted) raft.checkLeaderEntry({ term, index });
     for (const { attempt, index } of accepted) proposals.forwardAccepted(term, attempt, index);
     for (const { attempt, reason, refusal } of refused) {
       const error = refusal === undefined ? errorsOfRefusals[reason]?.() : refusalToError(refusal);

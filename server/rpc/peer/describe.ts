@@ -73,18 +73,17 @@ export async function callPeer(target: PeerTarget, path: string, request: Buffer
   }
 }
 
-const NO_MEMBER_YET = { code: status.UNAVAILABLE, details: 'no member yet' };
-
 /** Serves the peer port during bootstrap, while this process has no data and is not a member. Always uses grpc-js. */
 export class BootstrapPeerServer {
   readonly #server: GrpcJsServer;
   readonly #listeners: Listeners;
 
-  /** `onHello` is called when a member opens a Raft stream to this process. The stream is then rejected. */
+  /** `onHello` is called when a member opens a Raft stream to this process. It then fails with `refusal`. */
   constructor(
     describe: Describe,
     deps: Pick<ListenersDeps, 'certificates' | 'clock' | 'logger'>,
     onHello?: (hello: Hello) => void,
+    refusal = 'no member yet',
   ) {
     const methods = new MethodRegistry();
     serveDescription(methods, describe);
@@ -93,7 +92,7 @@ export class BootstrapPeerServer {
       message(bytes) {
         const hello = helloOrNothing(bytes);
         if (hello !== undefined) onHello?.(hello);
-        stream.end(NO_MEMBER_YET);
+        stream.end({ code: status.UNAVAILABLE, details: refusal });
       },
     }));
     const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, budget: UNLIMITED, streamsMax: 1_000 };

@@ -16,6 +16,8 @@ const PENDING_RESTORE_FORMAT = 2;
 const HELD_FORMAT = 3;
 /** The format version while releases up to 0.3 would serve a removed member, or bootstrap with another cluster ID. */
 const LASTING_FORMAT = 4;
+/** The format version while releases up to 0.5 would start a member despite its `logFault`. */
+const FAULTY_LOG_FORMAT = 5;
 const FORCED_FROM_MAX = 16;
 
 export interface MemberIdentity {
@@ -73,6 +75,9 @@ export interface ClusterConflict {
   readonly peerUrls: readonly string[];
 }
 
+const LOG_FAULTS = ['otherHistory', 'lostEntries'] as const;
+export type LogFault = (typeof LOG_FAULTS)[number];
+
 export interface StoredIdentity extends MemberIdentity {
   readonly engine: EngineName;
   /**
@@ -96,6 +101,8 @@ export interface StoredIdentity extends MemberIdentity {
   readonly isAlone: boolean;
   /** Set once this member has learned that it was removed from its cluster. */
   readonly isRemoved?: boolean;
+  /** Set once a leader has shown that this member's log is wrong. The member then stays stopped. */
+  readonly logFault?: LogFault | undefined;
   /** The clusters whose other members this member has removed with `--force-new-cluster`, oldest first. */
   readonly forcedFrom?: readonly bigint[];
 }
@@ -113,7 +120,7 @@ export function foundingIdentity(
 /** Returns the identity after `--force-new-cluster` has made the member the only one of the cluster `clusterId`. */
 export function forcedIdentity(identity: StoredIdentity, clusterId: bigint): StoredIdentity {
   const forcedFrom = [...(identity.forcedFrom ?? []), identity.clusterId].slice(-FORCED_FROM_MAX);
-  return { ...identity, clusterId, forcedFrom, isAlone: true, isRemoved: false };
+  return { ...identity, clusterId, forcedFrom, isAlone: true, isRemoved: false, logFault: undefined };
 }
 
 /** The storage of identity.json: a real file, or memory. */
@@ -157,6 +164,7 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
     guard,
     ...(isAlone && { isAlone }),
     ...(isRemoved === true && { isRemoved }),
+    logFault: identity.logFault,
     forcedFrom: identity.forcedFrom?.map(hexId),
     ...(bootstrapDisks.size > 0 && {
       [bootstrapDisksField(bootstrapDisks)]: Object.fromEntries(
@@ -168,7 +176,8 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
   await file.write(`${JSON.stringify(content, withHexIds, 2)}\n`);
 }
 
-function formatOf({ phase, pendingRestore, guard, bootstrapDisks, isRemoved }: StoredIdentity): number {
+function formatOf({ phase, pendingRestore, guard, bootstrapDisks, isRemoved, logFault }: StoredIdentity): number {
+  if (logFault !== undefined) return FAULTY_LOG_FORMAT;
   if (isRemoved === true || (phase !== 'ready' && seedsClusterId(bootstrapDisks))) return LASTING_FORMAT;
   // An older release would finish this bootstrap at another revision than its peers.
   if (phase !== 'ready' && hasSmallRevisions(bootstrapDisks)) return HELD_FORMAT;
@@ -196,8 +205,8 @@ export function parseIdentity(text: string): StoredIdentity {
   const fields = parseObject(text);
   const found = fields['formatVersion'];
   if (typeof found !== 'number') throw unreadable('formatVersion is not a number');
-  if (![IDENTITY_FORMAT, PENDING_RESTORE_FORMAT, HELD_FORMAT, LASTING_FORMAT].includes(found)) {
-    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} to ${LASTING_FORMAT} only`;
+  if (![IDENTITY_FORMAT, PENDING_RESTORE_FORMAT, HELD_FORMAT, LASTING_FORMAT, FAULTY_LOG_FORMAT].includes(found)) {
+    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} to ${FAULTY_LOG_FORMAT} only`;
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
   const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);
@@ -211,6 +220,7 @@ export function parseIdentity(text: string): StoredIdentity {
     ...(fields['guard'] !== undefined && { guard: parseGuard(Object(fields['guard'])) }),
     isAlone: fields['isAlone'] === true,
     ...(fields['isRemoved'] === true && { isRemoved: true }),
+    ...(fields['logFault'] !== undefined && { logFault: parseChoice(fields, 'logFault', LOG_FAULTS) }),
     ...(Array.isArray(forcedFrom) && {
       forcedFrom: forcedFrom.map((id: unknown) => parseId({ forcedFrom: id }, 'forcedFrom')),
     }),

@@ -5,6 +5,7 @@ import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
 import { LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { RECIPE_SEEDS } from './plan/draw-recipes.js';
+import { RESTORE_SEEDS } from './plan/draw-restore.js';
 import { failureText } from './runner/report-lines.js';
 import { runMany, simulatorProgram } from './runner/run-many.js';
 import type { SeedResult } from './runner/seed-result.js';
@@ -39,6 +40,11 @@ it('the simulated cluster passes all checks with many faults, with many clients,
     ...[65, 98, 103].map((offset) => LOCK_DRILL_SEEDS.from + offset),
   ];
   expect(await passedRuns(seeds)).toHaveLength(seeds.length);
+});
+
+it('simulated members serve one history after their disks are restored from copies of different moments', async () => {
+  const results = await passedRuns(Array.from({ length: 12 }, (_, offset) => RESTORE_SEEDS.from + offset));
+  expect(results.filter(({ counts }) => counts['restore conflicts'] !== 0).length).toBeGreaterThan(2);
 });
 
 it('simulated SDK recipes resume without an operator after their data fills the storage quota and the heap', async () => {

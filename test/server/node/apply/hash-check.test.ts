@@ -258,7 +258,7 @@ describe('a member that has just joined', () => {
     const checkRequests: [bigint, number][] = [];
     const raft = { id: 1n, role: 'leader', term: 1, leader: 1n, conf: { voters: [1n, 2n], learners: [] } } as const;
     const comparison = new HashCheck({
-      raft: { ...raft, commitIndex: 5, isConfKnown: true },
+      raft: { ...raft, commitIndex: 5, isConfKnown: true, hasMatchedLeader: true },
       transport: {
         levelOf: () => 1,
         send: (to, message) => void (message.kind === 'stateCheck' && checkRequests.push([to, message.index])),

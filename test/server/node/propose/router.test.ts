@@ -14,6 +14,8 @@ class FakeRaft {
   readonly id = 1n;
   readonly conf = { voters: [1n], learners: [] };
   readonly isConfKnown = true;
+  readonly hasMatchedLeader = true;
+  readonly checkLeaderEntry = () => undefined;
   role: Role = 'follower';
   leader = 0n;
   term: number;

@@ -160,7 +160,7 @@ describe('identity.json in the data directory', () => {
     ['invalid JSON', '{', 'IDENTITY_UNREADABLE'],
     ['a number', '7', 'IDENTITY_UNREADABLE'],
     ['null', 'null', 'IDENTITY_UNREADABLE'],
-    ['an unknown format version', JSON.stringify({ ...good, formatVersion: 5 }), 'FORMAT_UNKNOWN'],
+    ['an unknown format version', JSON.stringify({ ...good, formatVersion: 6 }), 'FORMAT_UNKNOWN'],
     ['no format version', JSON.stringify({ ...good, formatVersion: undefined }), 'IDENTITY_UNREADABLE'],
     ['an id that is a number', JSON.stringify({ ...good, clusterId: 5 }), 'IDENTITY_UNREADABLE'],
     ['an id that is not hexadecimal', JSON.stringify({ ...good, memberId: '0x1' }), 'IDENTITY_UNREADABLE'],

@@ -17,6 +17,7 @@ import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM
 import { REFUSAL_SEEDS } from './draw-refusals.js';
 import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from './draw-release-ops.js';
 import { REQUEST_PAUSE_SEEDS } from './draw-request-pauses.js';
+import { RESTORE_SEEDS } from './draw-restore.js';
 import { SNAPSHOT_REPLAY_SEEDS } from './draw-snapshot-replay.js';
 import { WATCH_PARTS_SEEDS } from './draw-watch-limits.js';
 import { PEER_LEVEL_SEEDS } from '../world/releases.js';
@@ -37,7 +38,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'release-ops', from: RELEASE_OP_SEEDS.from, to: GRANT_READ_SEEDS_FROM, share: 2 },
   { name: 'lock-reads', from: GRANT_READ_SEEDS_FROM, to: RELEASE_OP_SEEDS.to, share: 3 },
   { name: 'refusals', ...REFUSAL_SEEDS, share: 6 },
-  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 11 },
+  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 10 },
   { name: 'quota', from: QUOTA_FROM_SEED, to: LEASE_SLICE_SEEDS.from, share: 4 },
   { name: 'deletion-slices', ...LEASE_SLICE_SEEDS, share: 2 },
   { name: 'disk-loss', from: ONLY_WRITERS_FROM_SEED, to: DISK_SLICE_SEEDS.from, share: 4 },
@@ -56,6 +57,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'overload', ...OVERLOAD_SEEDS, share: 4 },
   { name: 'fleet', ...FLEET_SEEDS, share: 3 },
   { name: 'crowd', ...CROWD_SEEDS, share: 2 },
+  { name: 'restore', ...RESTORE_SEEDS, share: 1 },
 ];
 
 /** Yields `count` seeds. The profiles take turns, and each yields consecutive seeds from its `offset`. */

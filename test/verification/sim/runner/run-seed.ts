@@ -8,6 +8,8 @@ import { CrowdDrill } from '../crowd/drill.js';
 import { FleetDrill } from '../fleet/drill.js';
 import { LockDrill } from '../locks/drill.js';
 import { OverloadDrill } from '../overload/drill.js';
+import { RestoreDrill } from '../restore/drill.js';
+import { isRestoreSeed } from '../plan/draw-restore.js';
 import { isOverloadSeed } from '../plan/draw-overload.js';
 import { isLockDrillSeed } from '../plan/draw-lock-drill.js';
 import { isFailoverSeed } from '../plan/draw-failover.js';
@@ -43,6 +45,11 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   // Load the cron parser up front: a dynamic import takes real time, which virtual time does not wait for.
   if (plan.cronClients > 0) await loadParser();
   const world = new World(plan, options);
+  if (isRestoreSeed(plan.seed)) {
+    const drill = new RestoreDrill(world);
+    await runToEnd(world, () => drill.run());
+    return resultOf(world, drill);
+  }
   const workload = (options.makeWorkload ?? workloadFor(world))(plan, {
     random: streamOf(plan.seed, 'workload'),
     clock: { now: () => world.time.nowMs, setTimer: (callback, ms) => world.time.after(ms, callback) },
@@ -68,11 +75,16 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
     sdk: world.clients,
     answers: world.checks.answers,
   });
+  await runToEnd(world, () => simulate(world, workload));
+  return resultOf(world, workload);
+}
+
+async function runToEnd(world: World, run: () => Promise<void>): Promise<void> {
   const unhandled = (error: unknown): void => world.report('unhandled-rejection', describeError(error));
   process.on('unhandledRejection', unhandled);
   try {
     let isOver = false;
-    simulate(world, workload).then(
+    run().then(
       () => {
         isOver = true;
       },
@@ -84,7 +96,6 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   } finally {
     process.off('unhandledRejection', unhandled);
   }
-  return resultOf(world, workload);
 }
 
 function workloadFor(world: World): MakeWorkload {
@@ -111,7 +122,7 @@ async function simulate(world: World, workload: Workload): Promise<void> {
   await new QuietPhase(world).run(faults, workload);
 }
 
-function resultOf(world: World, workload: Workload): SeedResult {
+function resultOf(world: World, workload: Pick<Workload, 'counts'>): SeedResult {
   const { plan, trace, time, events, faults, violation, checks, counts } = world;
   return {
     plan,
