@@ -6,7 +6,7 @@ export interface RaftConfig {
   readonly id: NodeId;
   /** The number of times this member has started. It keeps ReadIndex request IDs unique across restarts. */
   readonly boot: number;
-  /** The lowest term in which this member campaigns against other voters before it has known a leader. */
+  /** The lowest term in which this member campaigns before it has known a leader, unless it is the only member. */
   readonly termFloor?: number;
   /** Ticks without a message from a leader before a member may start an election. At least twice `heartbeatTicks`. */
   readonly electionTicks: number;

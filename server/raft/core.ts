@@ -6,7 +6,7 @@ import { assert } from '#common/assert.js';
 import type { Random } from '../lib/random.js';
 import type { RaftConfig } from './config.js';
 import { RaftLog } from './log.js';
-import { Membership, isVoter } from './membership.js';
+import { Membership, isVoter, membersOf } from './membership.js';
 import type { Progress } from './progress.js';
 import { ReadRounds } from './read-index.js';
 import type { ReadState } from './ready.js';
@@ -141,7 +141,7 @@ export class Core {
 
   becomeCandidate(): void {
     assert(this.role !== 'leader', 'a leader does not campaign');
-    const floor = this.conf.voters.length > 1 ? this.termFloor : 0;
+    const floor = membersOf(this.conf).length > 1 ? this.termFloor : 0;
     this.#reset(Math.max(this.term + 1, floor));
     this.role = 'candidate';
     this.vote = this.id;

@@ -47,6 +47,11 @@ export class LeaderMove {
     else this.#moveAfter(0);
   }
 
+  /** Called when another cluster has replaced the client's, because its terms may be lower. */
+  forgetTerm(): void {
+    this.#term = 0;
+  }
+
   called(now: number): void {
     if (now < this.#dueAt) return;
     this.#dueAt = Infinity;

@@ -300,6 +300,7 @@ export class SessionCaller implements Caller {
     this.#successor = undefined;
     const isNew = this.#sessionId !== welcome.sessionId;
     this.#sessionId = welcome.sessionId;
+    if (welcome.clusterId !== this.#clusterId) this.#leaderMove.forgetTerm();
     this.#clusterId = welcome.clusterId;
     if (isNew) this.#ledger.begin(welcome);
     else this.#ledger.resume(welcome);

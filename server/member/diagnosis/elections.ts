@@ -162,7 +162,7 @@ export class Elections {
   #roundOf(to: NodeId, isPre: boolean, term: Term): Round {
     const known = this.#round;
     if (known?.isPre === isPre && known.term === term && !known.votes.has(to)) return known;
-    const isNext = known?.isPre === true && !isPre && known.term === term;
+    const isNext = known?.isPre === true && !isPre && known.term <= term;
     if (known === undefined) {
       this.#deps.events.add('election-begun', `this member started an election, because ${this.#loss}`);
     } else if (!isNext) this.#failed(known);

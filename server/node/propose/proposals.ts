@@ -169,6 +169,8 @@ export class Proposals {
     if (seq === undefined || applied === undefined) return;
     const proposal = this.#bySeq.get(seq);
     if (proposal === undefined) return;
+    // A restored disk repeats its boot count, so an entry of an earlier term can have the same proposal ID.
+    if (proposal.place.kind === 'waiting' || proposal.place.term !== term) return;
     this.#remove(proposal);
     proposal.waiter.applied(applied, term);
   }

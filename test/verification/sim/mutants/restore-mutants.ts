@@ -23,4 +23,10 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
       { file: 'raft/core.ts', find: 'Math.max(this.term + 1, floor)', replace: 'this.term + 1 + 0 * floor' },
     ],
   },
+  {
+    name: 'restore: proposal takes the result of another term',
+    focus: restoreWith({ event: 'restart of all', isOldestFirst: false }),
+    hazard: 'A write through a restored member is acknowledged with the result of an older write.',
+    replacements: [{ file: 'node/propose/proposals.ts', find: "if (proposal.place.kind === 'waiting' || proposal.place.term !== term) return;", replace: '' }],
+  },
 ];

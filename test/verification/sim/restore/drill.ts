@@ -55,6 +55,7 @@ export class RestoreDrill {
     await this.#write(pick(this.#random, [1, 1, 10, 80]));
     this.#appendLoss = this.#scenario.appendLoss;
     await this.#start(this.#late);
+    for (const member of this.#late) void this.#writeThrough(member);
     for (let step = 0; step < 100; step += 1) {
       for (const member of this.#late) void this.#read(member);
       if (step % 25 === 24) await this.#write(1);
@@ -80,6 +81,7 @@ export class RestoreDrill {
       for (const one of ended) one.kill();
       await this.#world.sleep(2_000);
       await this.#start(ended);
+      await Promise.all(ended.map((one) => this.#writeThrough(one)));
     }
     return restores;
   }
@@ -101,6 +103,14 @@ export class RestoreDrill {
         return reply !== undefined;
       });
     }
+  }
+
+  /** The first proposal of a restored member can have the ID of one that the member made after its disk was copied. */
+  async #writeThrough({ id, running }: RestoredMember): Promise<void> {
+    const revision = this.#revision;
+    const reply = await running?.kv.put(put('other', '')).catch(() => undefined);
+    if (reply !== undefined && reply.header.revision <= revision)
+      this.#world.report('restore-write', `a write through m${id} has the result of an earlier one`);
   }
 
   /** Resolves with whether a linearizable read has succeeded. */
