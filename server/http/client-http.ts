@@ -191,6 +191,7 @@ POST    /kv/KEY?add=1           add to an integer; ?append writes under a new ke
 GET     /kv/PREFIX?list         the keys that begin with PREFIX
 GET     /watch/KEY              the changes of a key, as server-sent events
 POST    /locks/NAME             a lock for a script
+GET     /elections/NAME         the leader of an election
 POST    /v3/...                 the JSON gateway of etcd
 ${paths.map((path) => `GET     ${path}`).join('\n')}
 

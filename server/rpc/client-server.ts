@@ -7,7 +7,6 @@ import { HealthDefinition } from '@quorate/proto/grpc/health.js';
 import { systemClock, waitAtMost } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import type { Traffic } from '../stats/traffic.js';
-import type { LeaseMember } from '../member/lease-member.js';
 import type { Certificates } from '../tls/certificates.js';
 import {
   type ClientServices,
@@ -43,9 +42,14 @@ export interface PlainHttp {
   drain(): void;
 }
 
+/** The parts of the client port that the handler for plain HTTP uses. */
+export type HttpServices = Pick<ClientServer, 'inProcess'> &
+  Pick<ClientServices, 'leaderLoss'> &
+  Pick<ClientServicesOptions, 'auth' | 'grants' | 'leases'>;
+
 export interface ClientServerOptions extends ClientServicesOptions {
   /** Creates the handler for plain HTTP, which calls the services in-process. Default: the port serves only gRPC. */
-  readonly plainHttp?: ((inProcess: InProcessTransport, leases: LeaseMember) => PlainHttp) | undefined;
+  readonly plainHttp?: ((services: HttpServices) => PlainHttp) | undefined;
   readonly listen: readonly EndpointUrl[];
   /** Additional URLs that serve only plain HTTP. Default: none. */
   readonly listenHttp?: readonly EndpointUrl[] | undefined;
@@ -87,7 +91,7 @@ const lingerMs = 250;
 
 /** Starts serving clients. Rejects with ListenError if an address cannot be bound, after releasing everything. */
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
-  const { member, clock, logger, gate, streamsMax = 0, listenHttp = [] } = options;
+  const { member, auth, grants, leases, clock, logger, gate, streamsMax = 0, listenHttp = [] } = options;
   const methods = new MethodRegistry();
   const limiter = new RequestLimiter(options.heap);
   const services = registerClientServices(methods, limiter, options);
@@ -97,7 +101,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   const reflection = options.enableReflection ? await import('./admin/reflection.js') : undefined;
 
   const inProcess = new InProcessServer(clock, methods);
-  const plainHttp = options.plainHttp?.(inProcess, options.leases);
+  const plainHttp = options.plainHttp?.({ inProcess, auth, grants, leases, leaderLoss: services.leaderLoss });
   if (streamsMax > streamsPerConnectionMax)
     logger.warn(`--max-concurrent-streams is ${streamsMax}: using the maximum of ${streamsPerConnectionMax}`);
   const shared = {

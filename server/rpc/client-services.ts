@@ -85,6 +85,7 @@ export interface ClientServicesOptions {
 export interface ClientServices {
   readonly sessions: SessionSource;
   readonly heartbeats: Heartbeats;
+  readonly leaderLoss: LeaderLoss;
   /** Fails new requests and long-running calls with STOPPED. Resolves when all other requests have finished. */
   stop(): Promise<void>;
 }
@@ -155,6 +156,7 @@ export function registerClientServices(
   return {
     sessions,
     heartbeats,
+    leaderLoss,
     stop() {
       const idle = limiter.close();
       longCalls.stop();

@@ -75,14 +75,14 @@ export function openClientPort(
     gate,
     grpcServer: config.grpcServer,
     certificates: certificates.client,
-    plainHttp: (inProcess) =>
+    plainHttp: ({ inProcess, ...services }) =>
       new ClientHttp({
         routes: probes.routes,
         originCheck: originCheckOf(config),
         messageBytesMax: config.maxRequestBytes + receiveOverheadBytes,
         webConsole: mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, inProcess) },
         inProcess,
-        leases,
+        ...services,
         heap,
         clock,
         logger,

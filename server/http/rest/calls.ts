@@ -1,8 +1,10 @@
 /** Makes in-process calls on behalf of one REST request, and cancels them when that request ends. */
 import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import { overheadBytes } from '../../lib/decoded-bytes.js';
+import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
 import type { RequestMemory } from '../../lib/request-memory.js';
-import type { LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
+import type { Credentials } from '../../member/auth/auth-member.js';
+import { localCallInfo, type LocalStream, type LocalStreamHandler } from '../../rpc/call/in-process.js';
 import { type ApiDeps, type Caller, callerOf } from '../caller.js';
 import { type Exchange, isStillSending, openRequestMemory, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
@@ -20,6 +22,12 @@ export class CallFailed extends Error {
     const { quorateCode: code } = this.status;
     return code !== undefined && code !== 'OUTCOME_UNKNOWN';
   }
+}
+
+/** Returns whether an in-process call, or a direct call of the member, failed with one of `codes`. */
+export function failedWith(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  if (error instanceof CallFailed) return codes.some((code) => code === error.status.quorateCode);
+  return error instanceof QuorateError && codes.includes(error.code);
 }
 
 interface Service {
@@ -50,6 +58,15 @@ export class Calls {
       this.#isOver = true;
       for (const cancel of this.#cancels) cancel();
     });
+  }
+
+  get credentials(): Credentials {
+    return localCallInfo(this.#caller.metadata, this.#caller.from).credentials;
+  }
+
+  /** True once the response has been sent or the client has disconnected. */
+  get isOver(): boolean {
+    return this.#isOver;
   }
 
   /** Makes a unary call. Rejects with CallFailed, or with QuorateError if the response does not fit into the heap. It also works after the HTTP request has ended, for cleanup. */

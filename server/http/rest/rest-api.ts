@@ -1,36 +1,36 @@
-/** The REST API for keys, watches and locks, for curl and scripts. It calls the same services as gRPC clients do. */
+/** The REST API for keys, watches, locks and elections. It calls the same services as gRPC clients do. */
 import { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf } from '../../rpc/call/in-process.js';
 import { BadBody, readBody } from '../body.js';
 import type { ApiDeps } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
+import type { LockDeps } from './acquisition.js';
 import { addOrAppend } from './add-and-append.js';
 import { CallFailed, Calls, replyWithFailure } from './calls.js';
+import { showLeader } from './elections.js';
 import { deleteKey, readKey, writeKey } from './keys.js';
 import { listKeys } from './list.js';
-import { type OwnLeases, releaseLock, renewLock, showLock, takeLock } from './locks.js';
+import { releaseLock, renewLock, showLock, takeLock } from './locks.js';
 import { BadRequest, Target } from './target.js';
-import { watchKeys } from './watch.js';
+import { type WatchDeps, watchKeys } from './watch.js';
 
-export interface RestApiDeps extends ApiDeps {
-  readonly leases: OwnLeases;
-}
+export type RestApiDeps = ApiDeps & LockDeps & WatchDeps;
 
-type Serve = (exchange: Exchange, target: Target, calls: Calls) => void | Promise<void>;
+type Serve = (exchange: Exchange, target: Target, calls: Calls, deps: RestApiDeps) => void | Promise<void>;
 
 const RENEW = /\/renew$/;
 
 /** Returns the handlers, by first path segment and HTTP method. */
 function handlersOf(deps: RestApiDeps): ReadonlyMap<string, Record<string, Serve>> {
-  const { clock, leases, messageBytesMax } = deps;
+  const { messageBytesMax } = deps;
   const read: Serve = (exchange, target, calls) => (target.has('list') ? listKeys : readKey)(exchange, target, calls);
   // A handler that ignores the body still waits for the whole request, so that an aborted request has no effect.
   const whenComplete =
     (serve: Serve): Serve =>
     async (exchange, target, calls) => {
       await readBody(exchange.request, messageBytesMax, deps);
-      await serve(exchange, target, calls);
+      await serve(exchange, target, calls, deps);
     };
   const write: Serve = async (exchange, target, calls) =>
     writeKey(exchange, target, calls, await readBody(exchange.request, messageBytesMax, deps));
@@ -38,13 +38,14 @@ function handlersOf(deps: RestApiDeps): ReadonlyMap<string, Record<string, Serve
     addOrAppend(exchange, target, calls, await readBody(exchange.request, messageBytesMax, deps));
   return new Map<string, Record<string, Serve>>([
     ['kv', { GET: read, HEAD: read, PUT: write, POST: post, DELETE: whenComplete(deleteKey) }],
-    ['watch', { GET: (exchange, target, calls) => watchKeys(exchange, target, calls, clock) }],
+    ['watch', { GET: watchKeys }],
+    ['elections', { GET: showLeader, HEAD: showLeader }],
     [
       'locks',
       {
         GET: showLock,
         HEAD: showLock,
-        POST: whenComplete((exchange, target, calls) => takeLock(exchange, target, calls, { clock, leases })),
+        POST: whenComplete(takeLock),
         PUT: whenComplete(renewLock),
         DELETE: whenComplete(releaseLock),
       },
@@ -65,7 +66,7 @@ export function restApi(deps: RestApiDeps): (exchange: Exchange) => Promise<bool
     const serve = methods.includes(method) ? serves[method] : undefined;
     const name = method === 'PUT' && area === 'locks' ? rest.replace(RENEW, '') : rest;
     try {
-      if (serve !== undefined) await serve(exchange, new Target(name, query), new Calls(exchange, deps));
+      if (serve !== undefined) await serve(exchange, new Target(name, query), new Calls(exchange, deps), deps);
       else reply(exchange, text(405, `${method} is not allowed for this path\n`), { allow: methods.join(', ') });
     } catch (error) {
       if (error instanceof CallFailed) replyWithFailure(exchange, error.status);

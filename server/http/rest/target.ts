@@ -55,6 +55,11 @@ export class Target {
     throw new BadRequest(`${name}: "${text}" must be ${words.join(' or ')}`);
   }
 
+  /** Returns the name under which the SDK stores this mutex or election: the `namespace` parameter, then `KIND/NAME`. */
+  storedName(kind: 'mutex' | 'election'): Buffer {
+    return Buffer.concat([this.bytes('namespace') ?? Buffer.alloc(0), Buffer.from(`${kind}/`), this.name]);
+  }
+
   /** Returns the `lease` parameter, which is hexadecimal as etcdctl prints it. Throws BadRequest. */
   lease(): bigint | undefined {
     const text = this.#query.get('lease')?.toString();

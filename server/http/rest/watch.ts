@@ -7,7 +7,8 @@ import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchCreateRequest, WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { endOfPrefix } from '#common/key-range.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
+import { localStatusOf, type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
+import type { LeaderLoss } from '../../rpc/call/leader-loss.js';
 import type { Exchange } from '../reply.js';
 import type { Failure } from '../statuses.js';
 import { type Calls, replyWithFailure } from './calls.js';
@@ -18,6 +19,11 @@ const HEARTBEAT_MS = 15_000;
 
 type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
 
+export interface WatchDeps {
+  readonly clock: Clock;
+  readonly leaderLoss: Pick<LeaderLoss, 'subscribeWithGrace'>;
+}
+
 interface Start {
   /** The first revision to send; 0 means the next change. */
   readonly from: bigint;
@@ -26,7 +32,7 @@ interface Start {
 }
 
 /** Starts a watch. Rejects with BadRequest or CallFailed. */
-export async function watchKeys(exchange: Exchange, target: Target, calls: Calls, clock: Clock): Promise<void> {
+export async function watchKeys(exchange: Exchange, target: Target, calls: Calls, deps: WatchDeps): Promise<void> {
   target.allowOnly('prefix', 'rev', 'future');
   const isPrefix = target.has('prefix');
   if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
@@ -37,7 +43,7 @@ export async function watchKeys(exchange: Exchange, target: Target, calls: Calls
   const key = target.name.length === 0 ? Buffer.of(0) : target.name;
   const range = { key, rangeEnd: isPrefix ? endOfPrefix(target.name) : Buffer.alloc(0) };
   const start = from === 0n || target.has('future') ? { from, needsResync: false } : await startOf(calls, key, from);
-  void new KeyWatch(exchange, range, start, calls, clock);
+  void new KeyWatch(exchange, range, start, calls, deps);
 }
 
 /**
@@ -64,7 +70,7 @@ class KeyWatch {
   readonly #stream: LocalStream;
   #timer: Timer | undefined;
 
-  constructor(exchange: Exchange, range: KeyRange, start: Start, calls: Calls, clock: Clock) {
+  constructor(exchange: Exchange, range: KeyRange, start: Start, calls: Calls, { clock, leaderLoss }: WatchDeps) {
     this.#exchange = exchange;
     this.#clock = clock;
     this.#range = range;
@@ -73,7 +79,12 @@ class KeyWatch {
       onEnd: (status) => this.#end(status),
     });
     exchange.response.on('drain', () => this.#stream.resume());
-    void exchange.over.then(() => this.#timer?.cancel());
+    // `hasleader` would return 503 during an election, after which a browser's EventSource never reconnects.
+    const unsubscribe = leaderLoss.subscribeWithGrace((error) => this.#end(localStatusOf(error)));
+    void exchange.over.then(() => {
+      this.#timer?.cancel();
+      unsubscribe();
+    });
     this.#watch(start.from);
   }
 
@@ -139,8 +150,10 @@ class KeyWatch {
   }
 
   #begin(): void {
-    const { response } = this.#exchange;
+    const { request, response } = this.#exchange;
     if (response.headersSent) return;
+    // Behind a load balancer, a client that resumes on the same connection would reach the same member.
+    if (request.httpVersionMajor === 1) response.setHeader('connection', 'close');
     response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
     response.flushHeaders();
     this.#scheduleHeartbeat();
@@ -160,6 +173,7 @@ class KeyWatch {
   }
 
   #end(status: Failure): void {
+    if (this.#exchange.response.writableEnded) return;
     this.#timer?.cancel();
     this.#stream.cancel();
     if (!this.#exchange.response.headersSent) replyWithFailure(this.#exchange, status);

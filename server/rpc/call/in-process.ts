@@ -350,7 +350,7 @@ export function statusFromCancelReason(reason: string): Pick<LocalStatus, 'name'
   return { name: status[error?.status ?? status.UNKNOWN] as LocalStatus['name'], text, quorateCode };
 }
 
-function localCallInfo(given: LocalMetadata, from: Socket | undefined): CallInfo {
+export function localCallInfo(given: LocalMetadata, from: Socket | undefined): CallInfo {
   const metadata = Object.fromEntries(Object.entries(given).map(([name, value]) => [name.toLowerCase(), value]));
   const credentials = credentialsIn(metadata, from, from === undefined ? HERE : addressOn(from));
   return { credentials, requiresLeader: requiresLeader(metadata) };

@@ -41,7 +41,15 @@ export class LeaderLoss {
       end(new QuorateError('NO_LEADER'));
       return noop;
     }
-    const subscription = { requiresLeader, end };
+    return this.#add({ requiresLeader, end });
+  }
+
+  /** Like `subscribe` for a stream that requires a leader, but a stream that opens during an election is accepted. */
+  subscribeWithGrace(end: (error: QuorateError) => void): () => void {
+    return this.#add({ requiresLeader: true, end });
+  }
+
+  #add(subscription: Subscription): () => void {
     this.#subscriptions.add(subscription);
     this.#updateTimer();
     return () => void this.#subscriptions.delete(subscription);

@@ -4,9 +4,7 @@ import { type ClientRequest, get, type IncomingMessage, request } from 'node:htt
 import { connect } from 'node:net';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../../client/index.js';
-import { systemClock } from '../../../server/lib/clock.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { NodeGrantMember } from '../../../server/member/grant-member.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
 import { acquire } from '../state/grant-commands.js';
 import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.js';
@@ -331,6 +329,44 @@ describe('GET /watch/{key}', () => {
     await expect.poll(() => watches.map(({ summaries }) => summaries)).toEqual(expected);
     for (const watch of watches) watch.end();
   });
+
+  it('accepts a watch without a leader, and ends it and its connection if none is elected', async () => {
+    const cutOff = await serveMember({ voters: 3, electionMs: 20 });
+    const { status, headers, body } = await cutOff.http('/watch/a', { headers: { connection: 'keep-alive' } });
+    expect([status, headers.connection]).toEqual([200, 'close']);
+    expect(body).toBe('id: 1\n\nevent: failed\ndata: {"message":"etcdserver: no leader"}\n\n');
+  });
+});
+
+describe('GET /elections/{name}', () => {
+  it("returns the value and token of an SDK election's leader, and 404 without a leader", async () => {
+    const client = await connectClient(member.url, { namespace: 'orders/' });
+    const path = '/elections/a/b?namespace=orders/';
+    await client.election('a/b').lead(
+      async (term) => {
+        expect(await json(path)).toEqual({ name: 'a/b', value: 'host:80', token: term.token });
+        expect((await member.http('/elections/a/b')).status).toBe(404);
+        await term.proclaim(Buffer.of(255));
+        expect(await json(path)).toEqual({ name: 'a/b', value_base64: '/w==', token: term.token });
+      },
+      { value: 'host:80' },
+    );
+    expect(await member.http(path)).toMatchObject({ status: 404, body: 'the election has no leader\n' });
+    await client.close();
+  });
+
+  it('does not return a former leader during its lock-delay', async () => {
+    const { id } = await member.leases.grant({ id: 0n, ttl: 60n });
+    const { token } = await member.grants.acquire(acquire('x', id, { names: ['election/a'], lockDelayMs: 60_000 }));
+    expect(await json('/elections/a')).toMatchObject({ token });
+    await member.grants.force({ kind: 'grantForce', name: 'election/a', token });
+    expect((await member.http('/elections/a')).status).toBe(404);
+  });
+
+  it('rejects a missing name, an unknown parameter and a write', async () => {
+    for (const path of ['/elections/', '/elections/a?wait=1']) expect((await member.http(path)).status).toBe(400);
+    expect((await put('/elections/a', '')).status).toBe(405);
+  });
 });
 
 describe('the REST API at /locks/{name}', () => {
@@ -376,8 +412,7 @@ describe('the REST API at /locks/{name}', () => {
 
   it('honors, renews and releases a lock that was acquired under an older Quorate version', async () => {
     const { id } = await member.leases.grant({ id: 0n, ttl: 60n });
-    const grants = new NodeGrantMember({ node: member.node, clock: systemClock, clusterId: 0xc1n });
-    await grants.acquire(acquire('former', id, { names: ['a'] }));
+    await member.grants.acquire(acquire('former', id, { names: ['a'] }));
     const lease = id.toString(16);
     expect((await send('/locks/a', 'POST')).status).toBe(409);
     expect(await json('/locks/a')).toMatchObject({ holders: [{ lease }] });
@@ -431,6 +466,81 @@ describe('the REST API at /locks/{name}', () => {
     return waiting;
   }
   const waitingFor = (name: string): number => member.node.machine.grants.queue(name)?.waiting.length ?? 0;
+
+  const leaseOfWaiter = (): bigint => member.node.machine.grants.queue('a')?.waiting[0]?.lease ?? 0n;
+
+  /** Holds the lock `a` and queues a request with a long TTL. The returned function releases it, and returns the response. */
+  async function queueBehindHolder(): Promise<() => Promise<HttpResponse>> {
+    const { lease } = await acquireLock('/locks/a');
+    const waiting = send('/locks/a?wait=60&ttl=3600', 'POST');
+    await expect.poll(() => waitingFor('a')).toBe(1);
+    return () => send(`/locks/a?lease=${lease}`, 'DELETE').then(() => waiting);
+  }
+
+  /** Expects that the response describes the current holder, whose lease is the only one. */
+  async function expectHeld({ body }: HttpResponse): Promise<void> {
+    const lock = JSON.parse(body) as Lock;
+    expect(await json(`/locks/a/renew?lease=${lock.lease}`, 'PUT')).toEqual({ ...lock, ttl: 3_600 });
+    await expect.poll(() => member.node.machine.leases.size).toBe(1);
+  }
+
+  it('waits under a lease of 10 s, and gets the requested TTL ahead of later waiters', async () => {
+    const release = await queueBehindHolder();
+    expect(member.node.machine.leases.get(leaseOfWaiter())?.ttlMs).toBe(10_000);
+    const { id } = await member.leases.grant({ id: 0n, ttl: 60n });
+    await member.grants.acquire(acquire('later', id, { names: ['mutex/a'] }));
+    const response = await release();
+    await member.leases.revoke(id);
+    await expectHeld(response);
+  });
+
+  it('queues a waiter again if its lease ends', async () => {
+    const release = await queueBehindHolder();
+    await member.leases.revoke(leaseOfWaiter());
+    await expect.poll(() => waitingFor('a')).toBe(1);
+    await expectHeld(await release());
+  });
+
+  it('acquires the lock again if it is lost while it moves to the requested TTL', async () => {
+    const release = await queueBehindHolder();
+    const [lease, handOver] = [leaseOfWaiter(), member.grants.release.bind(member.grants)];
+    member.grants.release = async (...args) => {
+      member.grants.release = handOver;
+      await member.leases.revoke(lease);
+      return handOver(...args);
+    };
+    await expectHeld(await release());
+  });
+
+  it('returns 503 and frees the lock if the move to the requested TTL fails', async () => {
+    const release = await queueBehindHolder();
+    member.grants.release = () => Promise.reject(new QuorateError('OUTCOME_UNKNOWN'));
+    expect((await release()).status).toBe(503);
+    await expect.poll(() => member.node.machine.leases.size).toBe(0);
+  });
+
+  it('frees the lock if the client disconnects while it moves to the requested TTL', async () => {
+    const waiting = await waitFor('a');
+    const handOver = member.grants.release.bind(member.grants);
+    member.grants.release = async (...args) => {
+      waiting.destroy();
+      // The member handles the disconnect before this later request.
+      await json('/locks/a');
+      return handOver(...args);
+    };
+    await member.leases.revoke(member.node.machine.grants.queue('a')?.firstHolder?.lease ?? 0n);
+    await expect.poll(() => member.node.machine.leases.size).toBe(0);
+  });
+
+  it('shares a lock with the SDK in the same namespace, and with no other namespace', async () => {
+    const client = await connectClient(member.url, { namespace: 'orders/' });
+    const { token } = await acquireLock('/locks/a?namespace=orders/');
+    expect(await client.mutex('a').tryAcquire()).toBeNull();
+    for (const path of ['/locks/a?namespace=other/', '/locks/a']) await acquireLock(path);
+    expect((await send('/locks/a?namespace=', 'POST')).status).toBe(409);
+    expect(await json('/locks/a?namespace=orders/')).toMatchObject({ holders: [{ token }] });
+    await client.close();
+  });
 
   it('removes a waiter when the member shuts down', async () => {
     await waitFor('a');
@@ -489,21 +599,28 @@ describe('the REST API with authentication enabled', () => {
     expect((await member.http('/kv/a', { headers: await login() })).status).toBe(404);
   });
 
-  it.each(['/kv/a', '/watch/a', '/locks/a'])('returns 403 for %s if the user lacks permission', async (path) => {
-    const body = '{"name":"bob","password":"b"}';
-    await member.http('/v3/auth/user/add', { method: 'POST', headers: await login(), body });
-    const { token } = JSON.parse((await member.http('/v3/auth/authenticate', { method: 'POST', body })).body);
-    const refused = await member.http(path, { headers: { authorization: token } });
-    expect([refused.status, refused.body, refused.headers['quorate-code']]).toEqual([
-      403,
-      expect.stringMatching(/^etcdserver: permission denied/),
-      'PERMISSION_DENIED',
-    ]);
-  });
+  it.each(['/kv/a', '/watch/a', '/locks/a', '/elections/a'])(
+    'returns 403 for %s if the user lacks permission',
+    async (path) => {
+      const body = '{"name":"bob","password":"b"}';
+      await member.http('/v3/auth/user/add', { method: 'POST', headers: await login(), body });
+      const { token } = JSON.parse((await member.http('/v3/auth/authenticate', { method: 'POST', body })).body);
+      const refused = await member.http(path, { headers: { authorization: token } });
+      expect([refused.status, refused.body, refused.headers['quorate-code']]).toEqual([
+        403,
+        expect.stringMatching(/^etcdserver: permission denied/),
+        'PERMISSION_DENIED',
+      ]);
+    },
+  );
 
-  it('requires the same key permission for a lock as an SDK mutex does', async () => {
+  it.each(['', 'orders/'])('requires only write permission for a lock in the namespace %j', async (namespace) => {
     const headers = await login();
-    const permission = { permType: 'READWRITE', key: btoa('mutex/a/'), range_end: btoa('mutex/a0') };
+    const permission = {
+      permType: 'WRITE',
+      key: btoa(`${namespace}mutex/a/`),
+      range_end: btoa(`${namespace}mutex/a0`),
+    };
     for (const [path, body] of [
       ['user/add', { name: 'eve', password: 'e' }],
       ['role/add', { name: 'jobs' }],
@@ -518,12 +635,22 @@ describe('the REST API with authentication enabled', () => {
       body: '{"name":"eve","password":"e"}',
     });
     const authorization = JSON.parse(loggedIn.body).token;
-    const taken = await member.http('/locks/a', { method: 'POST', headers: { authorization } });
-    expect(taken.status).toBe(200);
-    const { lease } = JSON.parse(taken.body) as { readonly lease: string };
-    const released = await member.http(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: { authorization } });
-    expect(released.status).toBe(204);
-    expect((await member.http('/locks/b', { method: 'POST', headers: { authorization } })).status).toBe(403);
+    const send = (method: string, path: string, query = '', as = { authorization }): Promise<HttpResponse> =>
+      member.http(`/locks/${path}?namespace=${namespace}&${query}`, { method, headers: as });
+    const renewAndRelease = async (name: string, { body }: HttpResponse): Promise<readonly number[]> => {
+      const query = `lease=${JSON.parse(body).lease}`;
+      return [(await send('PUT', `${name}/renew`, query)).status, (await send('DELETE', name, query)).status];
+    };
+    const taken = await send('POST', 'a');
+    const waiting = send('POST', 'a', 'wait=60');
+    await expect.poll(() => member.node.machine.grants.size).toBe(2);
+    expect(await renewAndRelease('b', taken)).toEqual([403, 403]);
+    expect(await renewAndRelease('a', taken)).toEqual([200, 204]);
+    expect(await renewAndRelease('a', taken)).toEqual([404, 404]);
+    expect(await renewAndRelease('a', await waiting)).toEqual([200, 204]);
+    expect([(await send('POST', 'b')).status, (await send('GET', 'a')).status]).toEqual([403, 403]);
+    expect(await renewAndRelease('b', await send('POST', 'b', '', headers))).toEqual([403, 403]);
+    expect((await member.http('/locks/a?lease=1', { method: 'DELETE' })).status).toBe(401);
   });
 
   it('grants a lock, or removes a disconnected waiter, even if the auth token expired during the wait', async () => {

@@ -18,6 +18,7 @@ import { seededRandom } from '../../../server/lib/random.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
 import { TransportTap } from '../../../server/member/diagnosis/transport-tap.js';
 import { Stats } from '../../../server/stats/stats.js';
+import type { GrantMember } from '../../../server/member/grant-member.js';
 import { KvMember } from '../../../server/member/kv-member.js';
 import type { NodeLeaseMember } from '../../../server/member/lease-member.js';
 import { RaftNode } from '../../../server/node/raft-node.js';
@@ -51,6 +52,7 @@ export interface ServedMember {
   /** Reads and writes keys without the network. */
   readonly kv: KvMember;
   readonly leases: NodeLeaseMember;
+  readonly grants: GrantMember;
   readonly node: RaftNode;
   readonly server: ClientServer;
   readonly port: number;
@@ -93,13 +95,14 @@ export async function serveMember(
   options: ServedOptions = {},
   registerCleanup: (cleanup: () => Promise<void>) => void = onTestFinished,
 ): Promise<ServedMember> {
-  const { kv, leases, node, server } = await startMember(options);
+  const { kv, leases, grants, node, server } = await startMember(options);
   const port = server.addresses[0]?.port ?? 0;
   const clients: Client[] = [];
   const url = `http://127.0.0.1:${port}`;
   const member: ServedMember = {
     kv,
     leases,
+    grants,
     node,
     server,
     port,
@@ -175,13 +178,12 @@ async function startMember({
     enableReflection: false,
     electionMs,
     watchProgressIntervalMs: 600_000,
-    plainHttp: (inProcess, leaseMember) =>
+    plainHttp: (services) =>
       new ClientHttp({
         heap: options.heap ?? new HeapAccount(),
         routes: new ProbeServer(() => 0).routes,
         originCheck: new OriginCheck(originCheck),
-        inProcess,
-        leases: leaseMember,
+        ...services,
         messageBytesMax: 2_097_152,
         clock: systemClock,
         logger: options.logger ?? silentLogger,
@@ -190,7 +192,7 @@ async function startMember({
   });
   await node.start();
   if (voters === 1) await new Promise<void>((resolve) => node.health.onReadyChange((isReady) => isReady && resolve()));
-  return { kv, leases, node, server };
+  return { kv, leases, grants, node, server };
 }
 
 async function createNode(voters: number, isLearner: boolean) {
