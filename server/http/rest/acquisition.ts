@@ -6,13 +6,14 @@
 import { randomUUID } from 'node:crypto';
 import { LeaseDefinition, LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
 import { CoordinationDefinition, GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { REST_ATTEMPT_PREFIX } from '../../member/diagnosis/loss-cause.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import { AS_MEMBER } from '../../member/member.js';
-import { acquireFrom } from '../../rpc/coordination/grant-request.js';
 import type { Caller } from '../../state/model/caller.js';
+import type { GrantAcquireCommand } from '../../state/model/command.js';
 import { CallFailed, type Calls, failedWith } from './calls.js';
 import { keepRenewing, type OwnLeases, revokeWithRetry } from './lock-leases.js';
 import { type LockAuth, type Names, namesFor } from './lock-names.js';
@@ -126,7 +127,7 @@ class Attempt {
    */
   async #handOver(from: string, to: GrantAcquireRequest, caller: Caller): Promise<bigint> {
     const { grants } = this.#deps;
-    const command = acquireFrom(to);
+    const command = mutexCommand(to);
     const { attempt } = command;
     const [name = ''] = command.names;
     const { change } = await grants.acquire(command, { caller });
@@ -134,6 +135,20 @@ class Attempt {
     if (!released) throw new QuorateError('GRANT_NOT_FOUND');
     return BigInt((await grants.granted({ attempt, name, change, until: 'granted' }, { caller })).token);
   }
+}
+
+function mutexCommand({ attempt, lease, names, metadata }: GrantAcquireRequest): GrantAcquireCommand {
+  const defaults = { owner: '', value: '', weight: 1, capacity: 0, priority: 0, lockDelayMs: 0, tokens: 1 };
+  return {
+    kind: 'grantAcquire',
+    ...defaults,
+    attempt,
+    lease,
+    names: names.map(byteStringFrom).toSorted(compareByteStrings),
+    metadata: byteStringFrom(metadata),
+    mode: 'exclusive',
+    mayWait: true,
+  };
 }
 
 function newAttemptId(): string {

@@ -17,8 +17,6 @@ import {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import { AS_MEMBER } from '../../member/member.js';
-import { isHeld } from '../../state/model/grant-entry.js';
-import { singleKeyRange } from '../../state/model/key-range.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import { acquireLock, type HeldLock, type LockDeps } from './acquisition.js';
@@ -135,8 +133,8 @@ async function tokenOf(
   const caller = auth.callerOf(calls.credentials);
   await assertMayHold(auth, caller, names.own);
   for (const name of await namesFor(auth, caller, names)) {
-    const { queues } = await grants.describe(singleKeyRange(byteStringFrom(name)), 1, AS_MEMBER);
-    const holder = queues[0]?.granted.find((entry) => entry.lease === lease && isHeld(entry));
+    const { queues } = await grants.describe({ key: byteStringFrom(name), rangeEnd: '' }, 1, AS_MEMBER);
+    const holder = queues[0]?.granted.find((entry) => entry.lease === lease && entry.barsUntilMs === 0);
     if (holder !== undefined) return BigInt(holder.token);
   }
   return undefined;

@@ -7,8 +7,8 @@ import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchCreateRequest, WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { endOfPrefix } from '#common/key-range.js';
 import type { Clock, Timer } from '../../lib/clock.js';
+import type { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf, type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
-import type { LeaderLoss } from '../../rpc/call/leader-loss.js';
 import type { Exchange } from '../reply.js';
 import type { Failure } from '../statuses.js';
 import { type Calls, replyWithFailure } from './calls.js';
@@ -21,7 +21,8 @@ type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
 
 export interface WatchDeps {
   readonly clock: Clock;
-  readonly leaderLoss: Pick<LeaderLoss, 'subscribeWithGrace'>;
+  /** Calls `end` when the member has been leaderless or lagging for longer than an election takes. */
+  readonly leaderLoss: { subscribeWithGrace(end: (error: QuorateError) => void): () => void };
 }
 
 interface Start {
