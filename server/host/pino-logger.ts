@@ -3,7 +3,7 @@
  * strings, because JSON numbers would round them. Field values are escaped, so that a key or user name cannot forge a
  * line or move the terminal's cursor.
  */
-import { openSync } from 'node:fs';
+import { constants, openSync, statSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { pino, type DestinationStream } from 'pino';
 import type { LogFields, Logger } from '../lib/logger.js';
@@ -44,7 +44,7 @@ export function openLogger({ logLevel, logFormat = 'auto', logOutputs = [] }: Lo
     // Accessing process.stdout makes a pipe non-blocking, so that a stalled reader cannot block a thread.
     if (output === 'stdout' || output === '/dev/stdout') return process.stdout.fd;
     try {
-      return openSync(output, 'a', FILE_MODE);
+      return openLogFile(output);
     } catch (error) {
       failures.push({ output, reason: messageOf(error) });
       return stderrDescriptor;
@@ -57,6 +57,18 @@ export function openLogger({ logLevel, logFormat = 'auto', logOutputs = [] }: Lo
   const logger = createLogger(logLevel, ...outputs);
   for (const failure of failures) logger.error('cannot open a file of --log-outputs: logging to stderr', failure);
   return logger;
+}
+
+/** Opens a file without blocking, because Node.js cannot exit while one of its threads is blocked in a write. */
+function openLogFile(path: string): number {
+  const { O_APPEND, O_CREAT, O_NONBLOCK, O_RDWR, O_WRONLY } = constants;
+  try {
+    // With read access, a named pipe buffers the lines while its reader has not started yet, or restarts.
+    if (statSync(path).isFIFO()) return openSync(path, O_RDWR | O_NONBLOCK);
+  } catch {
+    // The file is new or write-only. The next call reports any other problem.
+  }
+  return openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK, FILE_MODE);
 }
 
 function outputTo(descriptor: number, isTerminal: boolean): LogOutput {

@@ -1,8 +1,10 @@
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createLogger, type LogLevel, openLogger } from '../../../server/host/pino-logger.js';
+import { needsLinux } from '../../harness/requirements.js';
 
 function linesOf(isTerminal: boolean, level: LogLevel, log: (logger: ReturnType<typeof createLogger>) => void): string {
   let text = '';
@@ -71,4 +73,19 @@ it.each([
   logger.info('hello');
   await logger.close();
   for (const file of logOutputs) await expect.poll(() => readFileSync(file, 'utf8')).toMatch(expected);
+});
+
+it.runIf(needsLinux())('a process starts and exits while its log is a full named pipe without a reader', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-log-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const pipe = join(folder, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  const program = `
+    import { openLogger } from './server/host/pino-logger.ts';
+    const logger = openLogger({ logLevel: 'info', logOutputs: [process.argv[1]] });
+    logger.info('x'.repeat(2_000_000));
+    await logger.close();
+    process.exit(0);`;
+  const args = ['--conditions=quorate-source', '--import=tsx', '--input-type=module', '--eval', program, pipe];
+  expect(spawnSync(process.execPath, args, { timeout: 30_000, killSignal: 'SIGKILL' }).status).toBe(0);
 });
