@@ -15,6 +15,7 @@ export const IDENTITY_FILE = 'identity.json';
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 const GROUP_AND_OTHER = 0o077;
+const OTHER = 0o007;
 export const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
 /** A valid identity file is small, so a larger file is rejected without being read. */
 export const IDENTITY_BYTES_MAX = 65_536;
@@ -29,9 +30,9 @@ type ChangeMode = (path: string, mode: number) => Promise<void>;
 type CheckAccess = (path: string, mode: number) => Promise<void>;
 
 /**
- * Opens the data directory, creating it and its parents if necessary. Removes any access by group and others, and
- * rejects with PERMISSIONS if chmod fails. That is common for a volume's mount point, which root owns; a subdirectory
- * of it works.
+ * Opens the data directory, creating it and its parents if necessary. Removes any access by group and others. Only
+ * the owner can do that, so another user's directory is accepted if just its group shares it, as with `fsGroup` on
+ * Kubernetes. Otherwise rejects with PERMISSIONS.
  */
 export async function openDataDirectory(
   directory: string,
@@ -41,7 +42,7 @@ export async function openDataDirectory(
   const path = resolve(directory);
   await makeDurableDirectory(path);
   await refuseReadOnly(path, checkAccess);
-  await restrictToOwner(path, changeMode);
+  await restrictAccess(path, changeMode, checkAccess);
   await refuseLostIdentity(path);
   return { path, identityFile: identityFileIn(path), engineLocation: (engine) => join(path, engine) };
 }
@@ -84,15 +85,22 @@ async function refuseReadOnly(path: string, checkAccess: CheckAccess): Promise<v
   }
 }
 
-async function restrictToOwner(path: string, changeMode: ChangeMode): Promise<void> {
-  const { mode } = await stat(path);
-  if ((mode & GROUP_AND_OTHER) === 0) return;
+async function restrictAccess(path: string, changeMode: ChangeMode, checkAccess: CheckAccess): Promise<void> {
+  const { mode, uid, gid } = await stat(path);
   try {
-    await changeMode(path, DIRECTORY_MODE);
+    await checkAccess(path, constants.R_OK | constants.X_OK);
+    if ((mode & GROUP_AND_OTHER) === 0) return;
+    await changeMode(path, DIRECTORY_MODE).catch((error: unknown) => {
+      if ((mode & OTHER) !== 0) throw error;
+      return checkAccess(path, constants.W_OK);
+    });
   } catch (error: unknown) {
-    const found = (mode & 0o777).toString(8);
-    const message = `${path} has mode ${found} and chmod failed: give it mode 700, or use a \
-subdirectory of it as the data directory`;
+    // In a subdirectory, an existing member would start without its data.
+    const alternative = holdsMember(path)
+      ? 'give only a group of this user full access to it and its files (on Kubernetes: fsGroup with fsGroupChangePolicy: Always)'
+      : 'use a subdirectory of it as the data directory';
+    const message = `${path} has mode ${(mode & 0o777).toString(8)} and owner ${uid}:${gid}, and user \
+${process.getuid?.()} cannot make it a private data directory: give it to this user with chown -R, or ${alternative}`;
     throw new DataDirectoryError('PERMISSIONS', message, { cause: error });
   }
 }

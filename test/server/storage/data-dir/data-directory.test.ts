@@ -63,6 +63,27 @@ test('openDataDirectory fails with PERMISSIONS and reports the mode if chmod is 
   expect(await modeOf(path)).toBe('755');
 });
 
+describe('a data directory of another user', () => {
+  const deny = (code: string) => (): Promise<void> => Promise.reject(Object.assign(new Error(code), { code }));
+  beforeEach(() => writeFile(join(root, 'identity.json'), '{}'));
+
+  test('opens if it is shared through its group', async () => {
+    await chmod(root, 0o2770);
+    expect(await openDataDirectory(root, deny('EPERM'))).toMatchObject({ path: root });
+  });
+
+  test.each([
+    ['777', undefined],
+    ['750', deny('EACCES')],
+    ['700', deny('EACCES')],
+  ])('is refused with mode %s, and the advice keeps its data', async (mode, checkAccess) => {
+    await chmod(root, mode);
+    const { message } = await failureOf(openDataDirectory(root, deny('EPERM'), checkAccess));
+    expect(message).toContain('chown -R');
+    expect(message).not.toContain('subdirectory');
+  });
+});
+
 test('openDataDirectory fails with an IO error on a read-only file system', async () => {
   const readOnly = Object.assign(new Error('EROFS: read-only file system'), { code: 'EROFS' });
   const refuse = (): Promise<void> => Promise.reject(readOnly);
