@@ -8,18 +8,34 @@ import { DataDirectoryError } from '../storage/storage-errors.js';
 
 /** A peer that does not accept a connection within this time, including the DNS lookup, counts as stopped. */
 const CONNECT_TIMEOUT_MS = 3_000;
+/**
+ * A peer that keeps a silent connection open for this long counts as running. A member waits 10 s for the first bytes,
+ * and etcd 5 s. A proxy closes the connection once it has failed to reach the member, possibly after retries.
+ */
+const HOLD_MS = 4_000;
 
-/** Rejects with DataDirectoryError if a peer URL of an initial member or of a later pod accepts connections. */
-export async function refuseRunningPeers({
-  initialCluster,
-  laterPeerUrls,
-}: Pick<ServerConfig, 'initialCluster' | 'laterPeerUrls'>): Promise<void> {
+/** Rejects with DataDirectoryError if a server runs at a peer URL of an initial member or of a later pod. */
+export async function refuseRunningPeers(
+  { initialCluster, laterPeerUrls }: Pick<ServerConfig, 'initialCluster' | 'laterPeerUrls'>,
+  holdMs: number = HOLD_MS,
+): Promise<void> {
   const initial = initialCluster.flatMap(({ peerUrls }) => peerUrls.map(parseEndpointUrl));
   const peers = [...initial, ...laterPeerUrls];
-  const running = peers[(await Promise.all(peers.map(tryConnection))).indexOf('accepted')];
+  const running = peers[(await Promise.all(peers.map((peer) => isRunning(peer, holdMs)))).indexOf(true)];
   if (running === undefined) return;
-  const message = `the peer at ${addressOf(running)} accepts connections: stop all members of the old cluster first. If that peer already runs the restored cluster, move this data directory away and restore without --replace`;
+  const message = `the peer at ${addressOf(running)} accepts connections: stop all members of the old cluster first. If a proxy or sidecar holds that port for a stopped member, stop it too. If that peer already runs the restored cluster, move this data directory away and restore without --replace`;
   throw new DataDirectoryError('IN_USE', message);
+}
+
+function isRunning({ host, port }: EndpointUrl, holdMs: number): Promise<boolean> {
+  const socket = connect({ host, port, timeout: CONNECT_TIMEOUT_MS });
+  return new Promise<boolean>((resolve) => {
+    socket.on('connect', () => socket.setTimeout(holdMs));
+    socket.on('timeout', () => resolve(!socket.connecting));
+    socket.on('data', () => resolve(true));
+    socket.on('error', () => resolve(false));
+    socket.on('end', () => resolve(false));
+  }).finally(() => socket.destroy());
 }
 
 /** Opens and closes a TCP connection. `refused` means that the host is up, and that no program listens at the URL. */

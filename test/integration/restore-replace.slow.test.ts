@@ -156,7 +156,10 @@ describe('quorate restore --replace', () => {
   it('refuses to replace the data while another member of --initial-cluster accepts connections', async () => {
     const data = oldData('peer');
     const port = await freePort();
-    const peer = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1');
+    const peer = createServer((socket) => socket.on('error', () => undefined).end('SETTINGS')).listen(
+      port,
+      '127.0.0.1',
+    );
     await once(peer, 'listening');
     const result = await replace(backup, data, `--initial-cluster=q-0=${peerUrl},q-1=https://127.0.0.1:${port}`);
     peer.close();

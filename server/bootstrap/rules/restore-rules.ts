@@ -134,7 +134,7 @@ function absentObstacle(peer: AbsentPeer, restore: PendingRestore, isAgreed: boo
   if (name > restore.name && isAgreed) return undefined;
   if (isLasting && countsAsStopped(peer, restore)) return undefined;
   if (connection === 'accepted')
-    return `${name}: accepts connections, but may be etcd or have other TLS settings: ${error}`;
+    return `${name}: accepts connections, but may be etcd or a proxy, or have other TLS settings: ${error}`;
   return `${name}: ${error}`;
 }
 
