@@ -71,8 +71,9 @@ async function explain(host: Host, line: CommandLine, words: readonly string[]):
 async function execute(host: Host, line: CommandLine, spec: CommandSpec): Promise<Exit | number> {
   const { environment } = host;
   const opts = parsedOptions(line);
-  const contexts = await readContexts(contextsFile(environment));
-  const settings = settingsFrom({ opts, environment, contexts, makesContexts: spec.name.startsWith('context ') });
+  const contexts = await readContexts(contextsFile(environment), (text) => host.printError(`quoratectl: ${text}\n`));
+  const makesContexts = spec.name.startsWith('context ') && spec.name !== 'context show';
+  const settings = settingsFrom({ opts, environment, contexts, makesContexts });
   const format = formatFrom(settings.get('output')?.value);
   const hasColors = host.isTerminal && !opts.has('no-color') && (environment['NO_COLOR'] ?? '') === '';
   const ending = new AbortController();

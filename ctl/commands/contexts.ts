@@ -16,8 +16,10 @@ import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
-export const ls: Command = async ({ host }) => {
+export const ls: Command = async ({ host, output }) => {
   const { current, byName } = await readContexts(contextsFile(host.environment));
+  if (current !== undefined && !byName.has(current))
+    output.note(`the current context ${JSON.stringify(current)} does not exist: run \`quoratectl context use NAME\``);
   const rows = [...byName].map(([name, context]) => ({ name, isCurrent: name === current, ...maskedContext(context) }));
   return listView({
     rows,

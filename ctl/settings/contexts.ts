@@ -33,7 +33,8 @@ export function checkContextName(name: string): void {
   );
 }
 
-export async function readContexts(file: string): Promise<Contexts> {
+/** Calls `warn` for each unknown field, because a misspelled `current` would select the default endpoint. */
+export async function readContexts(file: string, warn?: (text: string) => void): Promise<Contexts> {
   let text: string;
   try {
     const bytes = await readFile(file);
@@ -45,7 +46,9 @@ export async function readContexts(file: string): Promise<Contexts> {
     throw new Failure('failed', `cannot read the contexts: ${String(error)}`, { cause: error });
   }
   try {
-    return contextsFrom(JSON.parse(text));
+    return contextsFrom(JSON.parse(text), (field) =>
+      warn?.(`ignoring the unknown field ${JSON.stringify(field)} in ${file}`),
+    );
   } catch (error) {
     throw new Failure('failed', `${file} cannot be used: ${messageOf(error)}`, { cause: error });
   }
@@ -67,13 +70,14 @@ export async function writeContexts(file: string, { current, byName }: Contexts)
   }
 }
 
-function contextsFrom(document: unknown): Contexts {
-  const { version, current, contexts } = recordFrom(document, 'the file');
+function contextsFrom(document: unknown, onUnknown: (field: string) => void): Contexts {
+  const { version, current, contexts, ...unknown } = recordFrom(document, 'the file');
   if (version !== VERSION) {
     throw new Error(
       `it has version ${JSON.stringify(version)}, and this release of quoratectl supports version ${VERSION}`,
     );
   }
+  for (const field of Object.keys(unknown)) onUnknown(field);
   const named = Object.entries(recordFrom(contexts ?? {}, 'contexts'));
   const byName = new Map(named.map(([name, context]) => [name, contextFrom(name, context)]));
   if (current !== undefined && typeof current !== 'string') throw new Error('current must be the name of a context');

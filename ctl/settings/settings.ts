@@ -42,7 +42,7 @@ export interface SettingSources {
   readonly opts: ParsedOptions;
   readonly environment: Environment;
   readonly contexts: Contexts;
-  /** True for the `context` commands, which may name a context that does not exist yet. */
+  /** True for the commands that list or edit contexts, which must work while the selected context does not exist. */
   readonly makesContexts?: boolean;
 }
 
