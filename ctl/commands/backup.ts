@@ -1,6 +1,7 @@
 /** The `backup` commands. */
 import { spawn } from 'node:child_process';
 import { checkBackup, isStandardStream, saveBackup } from '../inspect/backup-file.js';
+import { chooseBackupSource } from '../inspect/backup-source.js';
 import { Failure } from '../core/failure.js';
 import { oneLine, formatSize } from '../output/text.js';
 import { doneView } from '../output/view.js';
@@ -9,15 +10,14 @@ import { serverCommand } from './server-command.js';
 
 export const save: Command = async ({ args, output, cluster, host, signal }) => {
   const [path = ''] = args;
-  const { admin } = await cluster();
-  const { leader, endpoint } = await admin.maintenance.status();
-  if (leader === undefined) {
-    output.note(`${endpoint} has no leader: the backup contains its local state, which may be stale`);
-  }
+  const { admin, target } = await cluster();
+  const { endpoint, warning } = await chooseBackupSource(admin, target.memberTimeoutMs);
   const backup = admin.maintenance.backup({ endpoint });
   const facts = { ...(await saveBackup(backup, path, host, signal)), revision: backup.revision };
+  if (warning !== undefined) output.note(oneLine(warning));
   const text = `${path}: ${formatSize(facts.bytes)}, the state at revision ${facts.revision}`;
-  if (!isStandardStream(path, 1)) return doneView(oneLine(text), { file: path, ...facts }, path);
+  if (!isStandardStream(path, 1))
+    return doneView(oneLine(text), { file: path, ...facts, ...(warning !== undefined && { warning }) }, path);
   output.note(oneLine(text));
   return 'done';
 };

@@ -165,13 +165,34 @@ export class AdminMember implements Admin {
     return this.#defragmenting;
   }
 
-  async openBackup(): Promise<Backup> {
+  async openBackup(options?: RequestOptions): Promise<Backup> {
     // A member without a Raft configuration has no data yet, so its backup would silently be empty.
     if (this.#node.core.conf.voters.length === 0) throw new QuorateError('NO_LEADER', 'this member has no data yet');
-    // Flush first, so that the backup includes every write that this member has acknowledged.
+    const isStale = !(await this.#catchUp(options));
+    // Flush first, so that the backup includes every write that this member has applied.
     await this.#node.written();
     const reader = await this.#store.openBackup();
-    return { ...reader, header: this.#requests.header(reader.revision) };
+    return { ...reader, header: this.#requests.header(reader.revision), isStale };
+  }
+
+  /**
+   * Waits until this member has applied every acknowledged write. Returns false if no quorum responds, because the
+   * local state may then be all that is left. Throws if another member is known to have more data.
+   */
+  async #catchUp(options: RequestOptions | undefined): Promise<boolean> {
+    const startedAt = this.#clock.now();
+    try {
+      // The missing entries may enable authentication or revoke a role, so the read authorizes the caller again.
+      return await this.#requests.read({ kind: 'administer' }, LINEARIZABLE, options, () => true);
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== 'TIMEOUT') throw error;
+    }
+    const { id, core, freshness, health } = this.#node;
+    if (freshness.confirmedAt >= startedAt || health.serving.state === 'lagging')
+      throw new QuorateError('TIMEOUT', 'this member is still catching up: retry, or back up another member');
+    if (!isVoter(core.conf, id))
+      throw new QuorateError('NO_LEADER', 'this member has not finished joining: back up another member');
+    return false;
   }
 
   /** Publishes this member's name and client URLs through the log. Retries until that succeeds or the node stops. */

@@ -109,6 +109,8 @@ export interface HashReply {
 
 export interface Backup extends BackupReader {
   readonly header: Header;
+  /** True if no quorum confirmed the state, so that acknowledged writes may be missing. */
+  readonly isStale?: boolean;
 }
 
 export interface ListedMember extends MemberInfo {
@@ -167,8 +169,8 @@ export interface Admin {
   hash(options?: RequestOptions): Promise<HashReply>;
   /** Reclaims the disk space of deleted data while the member keeps serving. Concurrent calls share one run. */
   defragment(): Promise<void>;
-  /** Opens this member's state as an etcd snapshot file. The caller must close it. */
-  openBackup(): Promise<Backup>;
+  /** Catches up with the leader, and opens the state as an etcd snapshot file. The caller must close it. */
+  openBackup(options?: RequestOptions): Promise<Backup>;
 }
 
 /** The interface for serving watches. Every member serves them from its local state. */

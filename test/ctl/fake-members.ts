@@ -8,6 +8,7 @@ import {
   type MemberRemoveRequest,
   type MemberRemoveResponse,
 } from '@quorate/proto/etcd/cluster.js';
+import { KVService, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { MaintenanceService, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
 import { CoordinationService, GrantDescribeResponse, type GrantQueue } from '@quorate/proto/quorate/v1/coordination.js';
 import {
@@ -34,6 +35,10 @@ export interface FakeMember {
   readonly queues?: readonly Parameters<typeof GrantQueue.fromPartial>[0][];
   readonly stuck?: readonly Partial<StuckWork>[];
   readonly isLearner?: boolean;
+  /** The member serves linearizable reads. */
+  readonly isCurrent?: boolean;
+  /** Client URLs that the member advertises before its real one. */
+  readonly otherUrls?: readonly string[];
   /** The member's port refuses connections. */
   readonly isDown?: boolean;
   /** The member returns UNIMPLEMENTED for Quorate's own services. */
@@ -68,12 +73,20 @@ export class FakeMembers {
     const servers = fakes.map((fake) => serverOf(fake, fakes, members));
     const addresses: string[] = [];
     for (const [place, server] of servers.entries()) {
-      const { id, name, isLearner = false, isDown = false, isBalancer = false } = fakes[place] as FakeMember;
+      const {
+        id,
+        name,
+        isLearner = false,
+        isDown = false,
+        isBalancer = false,
+        otherUrls = [],
+      } = fakes[place] as FakeMember;
       // The kernel could give a closed ephemeral port to the next server.
       const port = await (isDown ? freePort() : bind(server));
       const address = `127.0.0.1:${port}`;
       addresses.push(address);
-      if (!isBalancer) members.push({ ID: id, name, peerURLs: [], clientURLs: [`http://${address}`], isLearner });
+      if (!isBalancer)
+        members.push({ ID: id, name, peerURLs: [], clientURLs: [...otherUrls, `http://${address}`], isLearner });
     }
     return new FakeMembers(servers, addresses);
   }
@@ -114,7 +127,10 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
         : own(() => ({ work: (fake.stuck ?? []).map((one) => StuckWork.fromPartial(one)), more: false })),
     renewals: own(() => RenewalsResponse.fromPartial({ isLeader: fake.id === leader })),
   });
+  if (fake.isCurrent === true)
+    server.addService(KVService, { range: answer(() => RangeResponse.fromPartial({ header })) });
   server.addService(MaintenanceService, {
+    moveLeader: answer(() => ({ header })),
     status: answer(() =>
       StatusResponse.fromPartial({
         header,

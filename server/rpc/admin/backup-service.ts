@@ -39,7 +39,10 @@ export function serveBackups(deps: BackupDeps): void {
       throw new QuorateError('TOO_MANY_REQUESTS', `${AT_ONCE_MAX} backups are already running`);
     running += 1;
     try {
-      await send(writer, await member.openBackup(), clock);
+      const backup = await member.openBackup(options);
+      if (backup.isStale === true)
+        logger.warn('backup without a quorum: it may lack acknowledged writes', { revision: backup.revision });
+      await send(writer, backup, clock);
     } finally {
       running -= 1;
     }

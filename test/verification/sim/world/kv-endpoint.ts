@@ -207,8 +207,8 @@ export class KvEndpoint implements Member, Admin {
     return this.#deps.kv.admin.defragment();
   }
 
-  openBackup(): Promise<Backup> {
-    return this.#deps.kv.admin.openBackup();
+  openBackup(options?: RequestOptions): Promise<Backup> {
+    return this.#deps.kv.admin.openBackup(options);
   }
 
   get isLearner(): boolean {

@@ -1,0 +1,30 @@
+import { createAdmin } from '@quorate/client';
+import { expect, it, onTestFinished } from 'vitest';
+import { chooseBackupSource } from '../../ctl/inspect/backup-source.js';
+import { type FakeMember, FakeMembers } from './fake-members.js';
+
+async function choose(...fakes: readonly Partial<FakeMember>[]) {
+  const members = await FakeMembers.start(fakes.map((fake, at) => ({ id: BigInt(at + 1), name: `m${at}`, ...fake })));
+  const admin = createAdmin(members.addresses, { timeout: 60_000 });
+  onTestFinished(() => {
+    admin.close();
+    members.stop();
+  });
+  const { endpoint, warning } = await chooseBackupSource(admin, 60_000);
+  return { index: members.addresses.indexOf(endpoint), warning };
+}
+
+it('a backup comes from a member that serves linearizable reads', async () => {
+  expect(await choose({}, { isDown: true }, { isCurrent: true })).toEqual({ index: 2, warning: undefined });
+});
+
+it('a backup without a quorum comes from the most advanced voter of the cluster, with a warning', async () => {
+  const newest = { status: { raftAppliedIndex: 901n }, look: { leader: 0n, leaderSilenceMs: 40_000n } };
+  const learner = { status: { raftAppliedIndex: 902n, isLearner: true } };
+  const foreign = { isCurrent: true, status: { header: { clusterId: 7n } } };
+  expect(await choose({}, newest, learner, foreign)).toEqual({
+    index: 1,
+    // The backup job of the Helm chart searches for "may be stale".
+    warning: expect.stringMatching(/may be stale.*no leader for at least 40s/),
+  });
+});
