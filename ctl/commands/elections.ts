@@ -2,7 +2,7 @@
 import type { Observation } from '@quorate/client';
 import type { Cluster } from '../inspect/cluster.js';
 import { ageText, findQueues, queueJson, splitFullName, describeClient } from '../inspect/grants.js';
-import { localReadNote } from '../inspect/members.js';
+import { allAddresses, localReadNote } from '../inspect/members.js';
 import { readRenewals } from '../inspect/leases.js';
 import { Failure, ignore, ignoreUnimplemented } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
@@ -37,7 +37,7 @@ export const show: Command = async (call) => {
   const [queue] = found?.queues ?? [];
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
-  const renewals = await readRenewals(admin, leases);
+  const renewals = await readRenewals(admin, leases, await allAddresses(await call.cluster()));
   return {
     json: { ...queueJson(queue), renewals: Object.fromEntries(renewals) },
     text: () => queueText(queue, renewals),

@@ -6,6 +6,7 @@ import { formatId } from '#common/format.js';
 import { UNNAMED_NOTE } from '../inspect/doctor/leaks.js';
 import { describeClient, listQueues } from '../inspect/grants.js';
 import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
+import { allAddresses } from '../inspect/members.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
@@ -59,7 +60,7 @@ export const show: Command = async ({ args, cluster }) => {
   const lease = await readLease(admin, parseLeaseId('LEASE', args[0] ?? ''));
   if (lease.remainingSeconds < 0) throw noLease(lease.id);
   const [renewals, grants] = await Promise.all([
-    readRenewals(admin, [lease.id]),
+    readRenewals(admin, [lease.id], await allAddresses(await cluster())),
     listQueues({ admin, namespace: '' }, false).catch(ignoreUnimplemented),
   ]);
   const renewal = renewals.get(lease.id);

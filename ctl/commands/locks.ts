@@ -18,7 +18,7 @@ import {
   readEtcdQueue,
   readGrants,
 } from '../inspect/grants.js';
-import { localReadNote } from '../inspect/members.js';
+import { allAddresses, localReadNote } from '../inspect/members.js';
 import { readRenewals, type Renewal, renewalText } from '../inspect/leases.js';
 import { singleKey } from '../inspect/ranges.js';
 import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
@@ -75,7 +75,7 @@ export const show: Command = async (call) => {
   if (found === undefined || found.queues.length === 0) return showEtcdQueue(call, name, 'lock');
   const { queues } = found;
   const leases = queues.flatMap(({ granted }) => granted.map(({ lease }) => lease));
-  const renewals = await readRenewals(admin, leases);
+  const renewals = await readRenewals(admin, leases, await allAddresses(await call.cluster()));
   // A deadlock involves other locks too, so detecting one needs all queues.
   const isWaitedFor = queues.some(({ waitingCount }) => waitingCount > 0);
   const all = isWaitedFor ? (await listQueues(await call.cluster(), isLocal)).queues : queues;
@@ -130,7 +130,7 @@ export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'el
     const hint = `\`quoratectl ${what}s ls\` lists the existing ${what}s`;
     throw new Failure('notFound', `the ${what} ${JSON.stringify(name)} has no holder and no waiters`, { hint });
   }
-  const renewals = await readRenewals(admin, [holder.lease]);
+  const renewals = await readRenewals(admin, [holder.lease], await allAddresses(await call.cluster()));
   return {
     json: { kind: `etcd ${what}`, name, queue },
     text: () =>

@@ -1,6 +1,8 @@
 /** The `members` commands. */
-import { isQuorateError, type Member } from '@quorate/client';
-import { addressesOf, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
+import type { Member } from '@quorate/client';
+import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import type { ClusterAccess } from '../inspect/cluster.js';
+import { addressesOf, addressesToDial, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
 import { Failure, toFailure, usageError } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
@@ -76,7 +78,7 @@ export const replace: Command = async ({ args, cluster }) => {
   const members = await admin.members.list();
   const former = findMember(args[0] ?? '', members);
   const peerUrls = args[1] === undefined ? former.peerUrls : urlsFrom(args[1]);
-  const others = addressesWithout(former, members, admin.endpoints);
+  const others = addressesWithout(former, members, await cluster());
   await admin.members.remove(former.id);
   const remaining = (await cluster()).adminFor(others);
   const result = await remaining.members.add(peerUrls, { learner: former.isLearner }).catch((error: unknown) => {
@@ -92,9 +94,14 @@ export const replace: Command = async ({ args, cluster }) => {
 };
 
 /** Returns the addresses to use once `former` is removed. That member stops, and may be the only known endpoint. */
-function addressesWithout(former: Member, members: readonly Member[], named: readonly string[]): readonly string[] {
+function addressesWithout(
+  former: Member,
+  members: readonly Member[],
+  { admin, target }: ClusterAccess,
+): readonly string[] {
+  const named = admin.endpoints;
   const left = addressesOf(former.clientUrls);
-  const advertised = members.filter(({ id }) => id !== former.id).flatMap(({ clientUrls }) => addressesOf(clientUrls));
+  const advertised = members.filter(({ id }) => id !== former.id).flatMap((member) => addressesToDial(member, target));
   const others = [...new Set([...named, ...advertised])].filter((address) => !left.includes(address));
   return others.length === 0 ? named : others;
 }
@@ -117,14 +124,20 @@ export const promote: Command = async ({ args, cluster }) => {
 };
 
 export const lead: Command = async ({ args, cluster }) => {
-  const { admin } = await cluster();
-  const member = findMember(args[0] ?? '', await admin.members.list());
-  const wasMoved = await admin.members.moveLeader(member.id).catch((error: unknown) => {
-    if (!isQuorateError(error, 'NO_LEADER')) throw error;
+  const { admin, target } = await cluster();
+  const members = await admin.members.list();
+  const member = findMember(args[0] ?? '', members);
+  const status = await admin.maintenance.status();
+  if (status.leader === undefined)
     throw new Failure('unavailable', 'the cluster has no leader', {
       hint: 'run `quoratectl doctor` to find the cause',
     });
-  });
+  const wasMoved = status.leader !== member.id;
+  if (wasMoved) {
+    const leader = members.find(({ id }) => id === status.leader);
+    const endpoint = (leader && addressesToDial(leader, target)[0]) ?? status.endpoint;
+    await admin.rpc.write(MaintenanceDefinition, 'moveLeader', { targetID: BigInt(`0x${member.id}`) }, { endpoint });
+  }
   const text = `${memberLabel(member)} is ${wasMoved ? 'now' : 'already'} the leader`;
   return doneView(oneLine(text), { leader: member }, member.id);
 };

@@ -22,7 +22,7 @@ export interface ClientOptions {
 
 /** The cluster access that the views in ctl/inspect need. The web console provides it inside a member. */
 export interface ClusterAccess extends Pick<Cluster, 'admin' | 'namespace' | 'client' | 'release'> {
-  readonly target: Pick<Target, 'memberTimeoutMs'>;
+  readonly target: Pick<Target, 'memberTimeoutMs'> & Partial<Pick<Target, 'tls'>>;
   /** Missing in the web console, which cannot dial other members. */
   readonly adminFor?: Cluster['adminFor'];
 }

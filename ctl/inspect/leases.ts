@@ -2,7 +2,6 @@
 import type { Admin } from '@quorate/client';
 import { formatDuration } from '../core/duration.js';
 import { usageError } from '../core/failure.js';
-import { allAddresses } from './members.js';
 
 /** Parses a non-zero hexadecimal lease ID as the protocol's signed integer. Leading zeros are optional. */
 export function parseLeaseId(what: string, text: string): bigint {
@@ -23,17 +22,17 @@ const LEASES_MAX = 1_000;
 
 /**
  * Returns the last keepalive by lease ID, for the first 1,000 leases. Only Quorate's leader tracks keepalives, so all
- * members (or all `addresses`) are queried. Empty if no such leader responds.
+ * `addresses` are queried. Empty if no such leader responds.
  */
 export async function readRenewals(
   admin: Admin,
   leases: readonly string[],
-  addresses?: readonly string[],
+  addresses: readonly string[],
 ): Promise<ReadonlyMap<string, Renewal>> {
   if (leases.length === 0) return new Map();
   const ids = leases.slice(0, LEASES_MAX);
   const results = await Promise.all(
-    (addresses ?? (await allAddresses(admin))).map((endpoint) =>
+    addresses.map((endpoint) =>
       admin.diagnosis.renewals(ids, { endpoint, timeout: TIMEOUT_MS }).catch(() => undefined),
     ),
   );

@@ -2,6 +2,7 @@
 import { type Admin, type Member, type MemberReport, parseEndpoints } from '@quorate/client';
 import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';
+import type { ClusterAccess } from './cluster.js';
 
 /**
  * Returns the IDs of the members that cannot vote. A new voter is a learner until it has caught up, which
@@ -25,10 +26,19 @@ export function addressesOf(urls: readonly string[]): readonly string[] {
   });
 }
 
+/**
+ * Returns the addresses at which to dial a member. While TLS is being enabled, it advertises both schemes, and only one
+ * works with the command's settings. If no URL has that scheme, returns all, so that the error names the mismatch.
+ */
+export function addressesToDial({ clientUrls }: Member, { tls }: ClusterAccess['target']): readonly string[] {
+  const matching = addressesOf(clientUrls.filter((url) => /^https:/i.test(url) === (tls !== undefined)));
+  return matching.length > 0 ? matching : addressesOf(clientUrls);
+}
+
 /** Returns the configured endpoints and the client addresses that the members advertise. */
-export async function allAddresses(admin: Admin): Promise<readonly string[]> {
+export async function allAddresses({ admin, target }: ClusterAccess): Promise<readonly string[]> {
   const members = await admin.members.list().catch(() => []);
-  return [...new Set([...admin.endpoints, ...members.flatMap(({ clientUrls }) => addressesOf(clientUrls))])];
+  return [...new Set([...admin.endpoints, ...members.flatMap((member) => addressesToDial(member, target))])];
 }
 
 /** Finds a member by ID or name. Throws Failure if none or several match. */

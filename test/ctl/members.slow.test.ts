@@ -1,5 +1,6 @@
 /** The `members` commands against fake members whose membership changes. */
 import { afterEach, expect, it } from 'vitest';
+import { freePort } from '../harness/ports.js';
 import { runCtl } from './fake-host.js';
 import { FakeMembers } from './fake-members.js';
 
@@ -27,4 +28,14 @@ it('quoratectl members ls shows a learner that has not started as not yet voting
   const { output } = await runCtl(['members', 'ls'], { environment });
   expect(output).toMatch(/ a +yes /);
   expect(output).toMatch(/ \(not started yet\) +not yet /);
+});
+
+it.each(['members lead b', 'health --cluster'])('quoratectl %s dials the URLs of its own scheme', async (command) => {
+  const both = { isCurrent: true, otherUrls: [`https://127.0.0.1:${await freePort()}`] };
+  members = await FakeMembers.start([
+    { id: 0xan, name: 'a', ...both },
+    { id: 0xbn, name: 'b', ...both },
+  ]);
+  const environment = { QUORATE_ENDPOINTS: members.addresses[1] ?? '' };
+  expect(await runCtl(command.split(' '), { environment })).toMatchObject({ code: 0, errors: '' });
 });

@@ -3,7 +3,7 @@ import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quo
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { formatId } from '#common/format.js';
 import type { ClusterAccess } from '../cluster.js';
-import { addressesOf, nonVoterIds } from '../members.js';
+import { addressesOf, addressesToDial, nonVoterIds } from '../members.js';
 import { Failure, toFailure, ignore, ignoreUnimplemented } from '../../core/failure.js';
 import { CERTIFICATE_ADVICE } from './finding.js';
 import type { ClusterView, MemberView } from './cluster-view.js';
@@ -40,7 +40,7 @@ export async function queryMembers(cluster: ClusterAccess): Promise<Pick<Cluster
   const clusterId = clusterOf(newest);
   const others = newest.members
     .filter((facts) => !first.some((one) => isReply(one) && isDirectReply(one, facts)))
-    .flatMap(({ clientUrls }) => addressesOf(clientUrls))
+    .flatMap((member) => addressesToDial(member, target))
     .filter((address) => !admin.endpoints.includes(address));
   const results = [...first, ...(await Promise.all(others.map(query)))];
   const replies = results.filter(isReply);
