@@ -152,7 +152,10 @@ spec:
             - name: data
               mountPath: /var/lib/quorate
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind, so Argo CD would report their absence as drift.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

@@ -37,7 +37,7 @@ image: { digest: 'sha256:${'0'.repeat(64)}' }
 imagePullSecrets: [{ name: registry }]
 persistence: { storageClass: fast, accessMode: ReadWriteOncePod, whenDeleted: Delete }
 service: { type: LoadBalancer, annotations: { example.com/internal: 'true' } }
-tls: { clientSecret: quorate-clients, peerSecret: quorate-members }
+tls: { clientSecret: quorate-clients, peerSecret: quorate-members, extraClientPort: 2382 }
 networkPolicy: { clients: [{ namespaceSelector: { matchLabels: { team: billing } } }] }
 nodeSelector: { disk: nvme }
 tolerations: [{ key: dedicated, operator: Exists, effect: NoSchedule }]
@@ -106,6 +106,39 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     const byKubectl = objectsIn(await tools?.kubectl('kustomize', join(scratch, 'overlay')));
     const secrets = 'tls.clientSecret=quorate-clients,tls.peerSecret=quorate-members';
     expect(comparable(await render(ownChart, '--skip-tests', '--set', secrets))).toEqual(comparable(byKubectl));
+  });
+
+  it.each([
+    ['http', true],
+    ['https', false],
+  ])('serves TLS on tls.extraClientPort, and %s on port 2379', async (scheme, isPlain) => {
+    const values = `--set=tls.clientSecret=clients,tls.extraClientPort=2382,tls.keepPlaintext=${isPlain}`;
+    const objects = await render(ownChart, values);
+    const kindsWith = (text: string): string[] =>
+      objects.filter((object) => JSON.stringify(object).includes(text)).map(({ kind }) => kind);
+    expect(brokenRules(objects)).toEqual([]);
+    expect(kindsWith('"client-tls"')).toEqual(['NetworkPolicy', 'Service', 'Service', 'StatefulSet']);
+    expect(kindsWith(`=${scheme}://0.0.0.0:2379,https://0.0.0.0:2382"`)).toEqual(['StatefulSet']);
+    expect(kindsWith('QUORATE_CACERT')).toEqual(isPlain ? [] : ['StatefulSet', 'Pod']);
+  });
+
+  it.each([
+    ['tls.extraClientPort=2382', 'needs tls.clientSecret'],
+    ['tls.clientSecret=clients,tls.keepPlaintext=true', 'needs tls.extraClientPort'],
+    ['tls.clientSecret=clients,tls.extraClientPort=2380', 'already use'],
+  ])('rejects %s', async (values, reason) => {
+    await expect(render(ownChart, '--set', values)).rejects.toThrow(reason);
+  });
+
+  it('gives the backup job the addresses of the pods, which resolve without a quorum', async () => {
+    expect(JSON.stringify(await render(ownChart, '--set=backup.claimName=backups,replicaCount=3'))).toContain(
+      `"http://quorate:2379,${[0, 1, 2].map((pod) => `http://quorate-${pod}.quorate-headless:2379`).join()}"`,
+    );
+  });
+
+  it('renders the type of the claim template, as the API server returns it', async () => {
+    const { volumeClaimTemplates } = await setOf(ownChart);
+    expect(volumeClaimTemplates).toMatchObject([{ apiVersion: 'v1', kind: 'PersistentVolumeClaim' }]);
   });
 
   it('starts members with the certificates of its Secrets', async () => {

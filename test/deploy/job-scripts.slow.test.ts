@@ -39,6 +39,13 @@ describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
     expect(lines.slice(-2)).toEqual(kept);
   });
 
+  it('a backup without a quorum is kept under its own name, deletes no backup, and fails the job', () => {
+    expect(runJob('backup.sh', 'touch "$3"; echo the backup may be stale >&2')).toMatchObject({
+      status: 1,
+      files: [...backups, 'quorate-manual.db', 'quorate-no-quorum.db'],
+    });
+  });
+
   it('a failed backup deletes no backup', () => {
     expect(runJob('backup.sh', 'exit 3')).toMatchObject({ status: 3, files: [...backups, 'quorate-manual.db'] });
   });

@@ -204,7 +204,10 @@ function brokenContainer(set: StatefulSet): string[] {
   const service = argument(container, 'peer-service');
   const listening = container.ports.filter(
     ({ name, containerPort }) =>
-      argument(container, `listen-${name}-urls`).replace('https:', 'http:') !== `http://0.0.0.0:${containerPort}`,
+      !argument(container, `listen-${name?.replace('-tls', '')}-urls`)
+        .replaceAll('https:', 'http:')
+        .split(',')
+        .includes(`http://0.0.0.0:${containerPort}`),
   );
   return [
     ...listening.map(({ name }) => `the member does not listen on the container's port "${name}"`),

@@ -46,6 +46,9 @@ service:
 tls:
   clientSecret: "" # client port; the certificate must be valid for NAME, NAME.NAMESPACE.svc, *.NAME-headless and *.NAME-headless.NAMESPACE.svc.cluster.local
   clientCertAuth: true # require client certificates signed by ca.crt; set to false if clients use passwords
+  # These two enable TLS on a running installation: see docs/operations/kubernetes.md.
+  extraClientPort: 0 # a second client port with TLS, in the pods and both Services; 0 disables it
+  keepPlaintext: false # port 2379 stays without TLS and without client certificates
   peerSecret: "" # peer port; the certificate must be valid for *.NAME-headless
   # Requests a certificate from cert-manager for each port that has no Secret above, as NAME-client-tls and NAME-peer-tls.
   # The peer port always gets its own CA, so that no client certificate is valid there.

@@ -74,7 +74,9 @@ function statefulSetOf(objects: readonly Rendered[]) {
 /** Returns the fields of the StatefulSet that Kubernetes does not let an upgrade change. */
 function immutableFields(objects: readonly Rendered[]): object {
   const { selector, serviceName, podManagementPolicy, volumeClaimTemplates } = statefulSetOf(objects).spec;
-  return { selector, serviceName, podManagementPolicy, volumeClaimTemplates };
+  // The API server discards the type of a claim template before it compares, and returns these values.
+  const claims = volumeClaimTemplates.map((claim) => ({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }));
+  return { selector, serviceName, podManagementPolicy, claims };
 }
 
 const namesOf = (objects: readonly Rendered[]) => objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`);

@@ -69,8 +69,22 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
+{{/* Number of the second client port, which always uses TLS, or empty. */}}
+{{- define "quorate.extraClientPort" -}}
+{{- $port := (.Values.tls).extraClientPort | default 0 | int }}
+{{- if and $port (not (include "quorate.clientSecret" .)) }}
+  {{- fail "tls.extraClientPort needs tls.clientSecret or tls.certManager.enabled" }}
+{{- else if has $port (list 2379 2380 2381) }}
+  {{- fail (printf "tls.extraClientPort is %d, but the members already use 2379 to 2381" $port) }}
+{{- else if and (.Values.tls).keepPlaintext (not $port) }}
+  {{- fail "tls.keepPlaintext needs tls.extraClientPort, because no client port would use TLS" }}
+{{- end }}
+{{- with $port }}{{ . }}{{ end }}
+{{- end -}}
+
+{{/* Scheme of port 2379. */}}
 {{- define "quorate.clientScheme" -}}
-{{ if include "quorate.clientSecret" . }}https{{ else }}http{{ end }}
+{{ if and (include "quorate.clientSecret" .) (not (.Values.tls).keepPlaintext) }}https{{ else }}http{{ end }}
 {{- end -}}
 
 {{/* Spec of a member's volume claim. */}}

@@ -56,7 +56,7 @@ securityContext:
 
 {{/* The variables, mounts and volumes with which quoratectl connects to the members. */}}
 {{- define "quorate.credentialEnv" -}}
-{{- if include "quorate.clientSecret" . }}
+{{- if eq (include "quorate.clientScheme" .) "https" }}
 - name: QUORATE_CACERT
   value: /etc/quorate/client/ca.crt
 {{- if .Values.tls.clientCertAuth }}
@@ -124,7 +124,7 @@ affinity:
 {{- end }}
 {{- end -}}
 
-{{/* Settings of a container that runs quoratectl against the client Service. Ends with the list `env`. */}}
+{{/* Settings of a container that runs quoratectl. Ends with the list `env`, which lacks QUORATE_ENDPOINTS. */}}
 {{- define "quorate.clientContainer" -}}
 {{ include "quorate.containerSettings" . }}
 resources:
@@ -135,8 +135,6 @@ resources:
   limits: { memory: 256Mi }
   {{- end }}
 env:
-  - name: QUORATE_ENDPOINTS
-    value: {{ include "quorate.clientScheme" . }}://{{ include "quorate.fullname" . }}:2379
   # A NetworkPolicy can take several seconds to admit a new pod.
   - name: QUORATE_TIMEOUT
     value: 30s

@@ -3,6 +3,8 @@
 {{- $name := printf "%s-backup" (include "quorate.fullname" . | trunc 45 | trimSuffix "-") }}
 {{- $labels := include "quorate.helperLabels" (list . "backup") }}
 {{- $timeoutMinutes := .Values.backup.timeoutMinutes | default 60 | int }}
+{{- $set := include "quorate.fullname" . }}
+{{- $scheme := include "quorate.clientScheme" . }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -27,6 +29,9 @@ spec:
           containers:
             - name: backup
               {{- include "quorate.clientContainer" . | nindent 14 }}
+                # Without a quorum no pod is ready, so only the pods' own names lead to a member.
+                - name: QUORATE_ENDPOINTS
+                  value: {{ $scheme }}://{{ $set }}:2379{{ range until (int .Values.replicaCount) }},{{ $scheme }}://{{ $set }}-{{ . }}.{{ $set }}-headless:2379{{ end }}
                 - name: KEEP
                   value: {{ .Values.backup.keep | default 7 | int | quote }}
                 - name: TIMEOUT_MINUTES

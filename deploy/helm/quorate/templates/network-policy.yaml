@@ -25,6 +25,9 @@ spec:
         - port: peer
     - ports:
         - port: client
+        {{- with include "quorate.extraClientPort" . }}
+        - port: client-tls
+        {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from:
         # The release's own pods: quoratectl in the members, the backup job and `helm test`.

@@ -16,6 +16,11 @@ spec:
     - name: client
       port: 2379
       targetPort: client
+    {{- with include "quorate.extraClientPort" . }}
+    - name: client-tls
+      port: {{ . }}
+      targetPort: client-tls
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -33,6 +38,11 @@ spec:
     - name: client
       port: 2379
       targetPort: client
+    {{- with include "quorate.extraClientPort" . }}
+    - name: client-tls
+      port: {{ . }}
+      targetPort: client-tls
+    {{- end }}
     - name: peer
       port: 2380
       targetPort: peer

@@ -81,7 +81,7 @@ spec:
             {{- if .Values.smallRevisions }}
             - --small-revisions
             {{- end }}
-            - --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379
+            - --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379{{ with include "quorate.extraClientPort" . }},https://0.0.0.0:{{ . }}{{ end }}
             - --listen-peer-urls={{ ternary "https" "http" (not (empty $peerSecret)) }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --auto-compaction-retention=24h
@@ -111,6 +111,10 @@ spec:
           ports:
             - name: client
               containerPort: 2379
+            {{- with include "quorate.extraClientPort" . }}
+            - name: client-tls
+              containerPort: {{ . }}
+            {{- end }}
             - name: peer
               containerPort: 2380
             - name: metrics
@@ -155,7 +159,10 @@ spec:
         {{- include "quorate.mergeLists" (list "name" (include "quorate.memberVolumes" . | fromYamlArray) .Values.extraVolumes) | nindent 8 }}
       {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind, so Argo CD would report their absence as drift.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         {{- include "quorate.claimSpec" . | nindent 8 }}

@@ -13,6 +13,8 @@ spec:
   containers:
     - name: test
       {{- include "quorate.clientContainer" . | nindent 6 }}
+        - name: QUORATE_ENDPOINTS
+          value: {{ include "quorate.clientScheme" . }}://{{ include "quorate.fullname" . }}:2379
       # After a reinstallation, the cluster's DNS cache can hide the new Service for 30 s.
       command: [sh, -c, 'quoratectl doctor || { sleep 30; exec quoratectl doctor; }']
       {{- with include "quorate.credentialMounts" . }}
