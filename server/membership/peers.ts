@@ -103,6 +103,8 @@ export class Peers {
     node.onLeadershipChange(({ leader, members }) => {
       const { removedMembers } = node.machine;
       this.transport.update(this.#urls(members), removedMembers);
+      const own = members.find(({ id }) => id === identity.memberId);
+      this.#deps.certificates?.advertise('peer', own?.peerUrls ?? []);
       // Delay the shutdown: if this removed member is the leader, the others must first learn of the removal from it.
       if (removedMembers.has(identity.memberId)) clock.setTimer(this.#removed.resolve, config.electionTimeoutMs);
       if (leader !== 0n) this.#announceMove(member, members);

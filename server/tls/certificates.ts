@@ -13,6 +13,7 @@ import type { Logger } from '../lib/logger.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } from './certificate-problems.js';
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
+import { ownCertificateWarnings, type Port } from './own-certificate.js';
 import { dialSettings, type TlsSettings } from './tls-settings.js';
 
 export interface CertificatesDeps {
@@ -40,6 +41,8 @@ export class Certificates {
   #failedFingerprint = '';
   /** The last expiry warning, and when it was logged. */
   #lastWarning: { readonly text: string; readonly at: number } | undefined;
+  #advertised: { readonly port: Port; readonly urls: readonly string[] } | undefined;
+  #warnings: readonly string[] = [];
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -65,6 +68,17 @@ export class Certificates {
     const { firstToExpire } = this.#credentials;
     const ends = [firstToExpire && expiryOf(firstToExpire), this.#dialing?.endsAt].flatMap((end) => end ?? []);
     return ends.length === 0 ? undefined : Math.min(...ends);
+  }
+
+  /** The reasons why new connections to the advertised URLs will reject the current certificate. */
+  get warnings(): readonly string[] {
+    return this.#warnings;
+  }
+
+  /** Sets the URLs that this certificate and each reloaded one must be valid for. */
+  advertise(port: Port, urls: readonly string[]): void {
+    this.#advertised = { port, urls };
+    this.#checkAdvertised();
   }
 
   /** Registers a listener that is called after each reload of the files. */
@@ -146,8 +160,20 @@ export class Certificates {
     }
     this.#loadedFingerprint = fingerprint;
     this.#lastWarning = undefined;
+    this.#warnings = [];
     logger.info('certificate files read again', { certFile, validTo: this.#credentials.certificate?.validTo });
     for (const listener of this.#onChange) listener();
+    // This check comes last, because a listener may advertise other URLs for the new certificate.
+    this.#checkAdvertised();
+  }
+
+  /** A mismatch only warns: the operator may be about to change the URL, or clients may verify another name. */
+  #checkAdvertised(): void {
+    if (this.#advertised === undefined) return;
+    const { port, urls } = this.#advertised;
+    const warnings = ownCertificateWarnings(this.#credentials, this.settings, port, urls);
+    for (const warning of warnings) if (!this.#warnings.includes(warning)) this.#deps.logger.warn(warning);
+    this.#warnings = warnings;
   }
 
   /**

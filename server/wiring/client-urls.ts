@@ -25,6 +25,7 @@ export function publishClientUrls(
     const urls = advertisedUrls(context, config, boundUrls);
     if (urls.join() === last) return;
     last = urls.join();
+    context.certificates.client?.advertise('client', urls);
     publishing = publishing.then(() => admin.publish(config.name, urls));
   };
   publish();

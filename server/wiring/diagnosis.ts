@@ -50,6 +50,7 @@ export function createDiagnosis(
       return [
         ...securityWarnings(config, isEnabled),
         ...unused,
+        ...[certificates.client, certificates.peer].flatMap((one) => one?.warnings ?? []),
         ...revisionWarnings(config, node.machine.revision),
         ...space.warnings(),
         ...guard.warnings(),

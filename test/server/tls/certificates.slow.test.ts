@@ -83,6 +83,31 @@ async function severalPolls(): Promise<void> {
 }
 
 describe('certificate reloading', () => {
+  it('warns once of a certificate that peers will reject, until it is replaced', async () => {
+    const [cert, key] = [join(folder, 'cert'), join(folder, 'key')];
+    const install = ({ certFile, keyFile }: Issued): void => {
+      copyFileSync(certFile, cert);
+      copyFileSync(keyFile, key);
+    };
+    install(one);
+    const certificates = watched(cert, key, { requiresCallerCert: true });
+    const urls = ['https://127.0.0.1:1', 'https://0.0.0.0:1', 'http://plain:1', 'unixs:///socket'];
+    certificates.advertise('peer', [...urls, 'https://[::1]:1']);
+    expect(certificates.warnings).toEqual([]);
+    certificates.advertise('peer', urls);
+    install(authority.issue('wrong', { san: 'DNS:localhost', usage: 'serverAuth' }));
+    await expect
+      .poll(() => certificates.warnings)
+      .toEqual([
+        expect.stringContaining('not valid for the advertised URL https://127.0.0.1:1 (it has DNS:localhost)'),
+        expect.stringContaining('lacks the extended key usage clientAuth'),
+      ]);
+    certificates.advertise('peer', urls);
+    expect(logged.filter((line) => line.includes('peers reject it'))).toHaveLength(2);
+    install(two);
+    await expect.poll(() => certificates.warnings).toEqual([]);
+  });
+
   it('waits until the certificate and key match, and notifies listeners once', async () => {
     const [cert, key] = [join(folder, 'cert'), join(folder, 'key')];
     copyFileSync(one.certFile, cert);
