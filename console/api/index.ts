@@ -58,7 +58,7 @@ const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
 const REJECTED = 422;
 /** The parameters that the audit log records. The new value of a key may be a secret, so it is not among them. */
 const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'error', 'token', 'revision', 'source'];
-const NAMESPACED = ['locks', 'schedules', 'services', 'partitions', 'queues', 'feeds'];
+const NAMESPACED = ['schedules', 'services', 'partitions', 'queues', 'feeds'];
 
 export const view: ConsoleApi['view'] = async (name, params, access) => {
   const { member, cluster, user, hasLeader, readOnlyReason } = access;

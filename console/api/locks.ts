@@ -47,7 +47,7 @@ export const locks: View = async (request) => {
   const isSearch = request.text('search') !== '';
   const { notices, ...page } = await (isSearch ? searchPage : listPage)(request, order);
   const rows = table({
-    title: 'Locks and elections',
+    title: request.access.isRoot ? 'Locks and elections' : 'Locks and elections that you may read',
     ...page,
     id: ({ fullName }) => encodeName(fullName),
     empty:
@@ -94,7 +94,7 @@ async function listPage(request: Request, order: keyof typeof ORDERS): Promise<L
   const { key, rangeEnd } = prefixRange(Buffer.from(namespace));
   const from = bytesOfId(request.text('from'));
   const page = order === 'name' ? { name: from.compare(key) > 0 ? from : key } : { name: key, after: from };
-  const query = { ...page, rangeEnd, order: ORDERS[order], limit: PAGE_ROWS };
+  const query = { ...page, rangeEnd, order: ORDERS[order], limit: PAGE_ROWS, skipDenied: true };
   const { queues, next } = await readGrantPage(admin, query, namespace);
   return { rows: queues.filter(isInUse), pages: pageLinks(request, next && encodeName(next)), notices: [] };
 }

@@ -69,7 +69,7 @@ export async function listQueues(
 
 /** Reads the queues that the user may read, sorted by name. Members of older releases deny the request. */
 async function readPermittedQueues(admin: Admin, serializable: boolean): Promise<Grants> {
-  // `skipDenied` does not apply to the order by name. These orders return the queues with holders and with waiters.
+  // Up to 0.5.0, `skipDenied` does not apply to the order by name. These orders return all held and awaited queues.
   const held = await readAllPages(admin, { order: GrantOrder.OLDEST, serializable, skipDenied: true });
   const awaited = await readAllPages(admin, { order: GrantOrder.MOST_AWAITED, serializable, skipDenied: true });
   const byName = new Map([...held.queues, ...awaited.queues].map((one) => [one.fullName.toString('latin1'), one]));

@@ -1,4 +1,4 @@
-/** Sorts locks by hold time or number of waiters. That scans all locks, so it yields to the event loop regularly. */
+/** Sorts locks by name, hold time or number of waiters. That scans all locks, so it yields to the event loop regularly. */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import { type Clock, yieldToEventLoop } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
@@ -7,7 +7,7 @@ import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 import { lockNames, SLICE_ITEMS, visitInSlices } from './sliced-scan.js';
 
 /** `oldest`: longest held first. `mostAwaited`: most waiters first. */
-export type GrantOrder = 'oldest' | 'mostAwaited';
+export type GrantOrder = 'name' | 'oldest' | 'mostAwaited';
 
 /** A lock name with its sort key. Lower ranks come first, and ties are broken by name. */
 export interface RankedName {
@@ -28,6 +28,7 @@ type Queue = NonNullable<ReturnType<GrantView['queue']>>;
 
 /** Computes a lock's sort key for each sort order. Undefined excludes the lock from the result. */
 const RANKS: Readonly<Record<GrantOrder, (queue: Queue) => number | undefined>> = {
+  name: () => 0,
   oldest: ({ heldSinceMs }) => heldSinceMs,
   mostAwaited: ({ waiting }) => (waiting.length === 0 ? undefined : -waiting.length),
 };
@@ -46,7 +47,8 @@ export async function rankedNames(
     const rank = queue === undefined ? undefined : RANKS[order](queue);
     if (rank === undefined || !isVisible(name)) return true;
     if (after === undefined || compareRanks(after, { rank, name }) < 0) ranked.push({ rank, name });
-    return true;
+    // The scan is in name order, so that order needs only the first names.
+    return order !== 'name' || ranked.length < max;
   });
   const sort = new SlicedSort(ranked, compareRanks, max);
   for (;;) {

@@ -347,7 +347,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       for (const address of allScreens(demo)) {
         const { status, text } = await view(address, outsider);
         const lists = ['schedules', 'services', 'partitions', 'queues', 'feeds'];
-        const isOpen = ['overview', 'members', 'leases', 'events', 'client', ...lists].includes(address[0]);
+        const isOpen = ['overview', 'members', 'locks', 'leases', 'events', 'client', ...lists].includes(address[0]);
         expect(status, address[0]).toBe(isOpen ? 200 : 403);
         // An error repeats the name that was requested.
         if (address[1] === undefined) expect(text, address[0]).not.toContain('-hidden');
@@ -369,6 +369,20 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       expect(firstColumns(await view(['client', demo.details.client], await logIn('reader')))['Holds']).toContain(
         'mutex/billing-hidden',
       );
+    });
+
+    it('lists the locks of a user with one namespace, in pages and in every order', async () => {
+      const own = await connect(member.server, { auth: { user: 'outsider', password: 'secret' }, namespace: 'own/' });
+      await Promise.all(Array.from({ length: 51 }, (_, at) => own.mutex(`m${100 + at}`).acquire()));
+      const headers = await logIn('outsider');
+      for (const params of [{}, { order: 'oldest' }, { namespace: 'own/' }]) {
+        const first = await view(['locks', params], headers);
+        const from = JSON.parse(/"from":(".*?")/.exec(first.text)?.[1] ?? '""') as string;
+        const pages = [first, await view(['locks', { ...params, from }], headers)];
+        const names = pages.flatMap((page) => Object.values(firstColumns(page)).flat());
+        expect([names.length, new Set(names).size]).toEqual([51, 51]);
+      }
+      await own.close();
     });
 
     it('offers only the actions that the user may take', async () => {

@@ -36,7 +36,7 @@ export interface CoordinationDeps extends StreamDeps {
 }
 
 export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, limits: KvLimits): void {
-  const { acquire, release, proclaim, force, describe } = CoordinationDefinition.methods;
+  const { acquire, release, proclaim, force } = CoordinationDefinition.methods;
   const { grants, logger } = deps;
 
   calls.serve(
@@ -81,7 +81,12 @@ export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, lim
     return { header: headerToWire(header) };
   });
 
-  calls.serve(CoordinationDefinition, describe, async (request, context) => {
+  serveDescribe(calls, grants);
+  serveObserve(deps);
+}
+
+function serveDescribe(calls: UnaryCalls, grants: GrantMember): void {
+  calls.serve(CoordinationDefinition, CoordinationDefinition.methods.describe, async (request, context) => {
     const { options } = context;
     const { name, rangeEnd, skipDenied: skipsDenied } = request;
     const isAll = name.length === 0 && rangeEnd.length === 0;
@@ -97,12 +102,12 @@ export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, lim
       );
     }
     const consistency = request.serializable ? SERIALIZABLE : LINEARIZABLE;
-    if (order === undefined) return listing(await grants.describe(range, limit, options, consistency), context);
-    const ranking = { order, range: range ?? EVERY_NAME, after: pageFrom(request.after), skipsDenied };
-    return listing(await grants.ranked(ranking, limit, options, consistency), context);
+    if (order === undefined && !skipsDenied)
+      return listing(await grants.describe(range, limit, options, consistency), context);
+    const ranking = { order: order ?? 'name', range: range ?? EVERY_NAME, after: pageFrom(request.after), skipsDenied };
+    const reply = await grants.ranked(ranking, limit, options, consistency);
+    return listing(order === undefined ? { ...reply, last: undefined } : reply, context);
   });
-
-  serveObserve(deps);
 }
 
 /** Encodes a listing of locks. Throws RESPONSE_TOO_LARGE or TOO_MANY_REQUESTS. */

@@ -319,8 +319,8 @@ export interface GrantDescribeRequest {
   /** Read from this member's local state, which may be stale, instead of doing a linearizable read. */
   serializable: boolean;
   /**
-   * Leave out the locks that the user may not read, instead of denying the request. It applies only to orders other than
-   * by name. Members of older releases ignore it.
+   * Leave out the locks that the user may not read, instead of denying the request. Members of older releases ignore it,
+   * or apply it only to orders other than by name.
    */
   skipDenied: boolean;
 }
