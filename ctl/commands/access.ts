@@ -1,9 +1,10 @@
 /** The `auth`, `user` and `role` commands. */
 import type { Access, Permission } from '@quorate/client';
+import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { splitLogin } from '#common/connection-settings.js';
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../inspect/ranges.js';
-import { toFailure, ignore, usageError } from '../core/failure.js';
+import { Failure, toFailure, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
@@ -56,8 +57,14 @@ export const userPasswd: Command = async (call) => {
     !argument.includes(':') || (await admin.users.roles(argument).catch(ignore('USER_NOT_FOUND'))) !== undefined;
   const [name, inlinePassword] = isName ? [argument] : splitLogin(argument);
   const password = inlinePassword ?? (await newPassword(call, name));
-  await admin.users.changePassword(name, password);
-  return doneView(oneLine(`user ${name} has a new password`), { user: name });
+  const { response } = await admin.rpc.write(AuthDefinition, 'userChangePassword', { name, password });
+  if (response.noPassword === true) {
+    throw new Failure('failed', `the user ${JSON.stringify(name)} was added with --no-password and cannot have one`, {
+      hint: 'to allow password logins, delete the user and add it again',
+    });
+  }
+  const result = password === '' ? 'cannot log in with a password, because the new one is empty' : 'has a new password';
+  return doneView(oneLine(`user ${name} ${result}`), { user: name });
 };
 
 async function newPassword({ host }: Call, name: string): Promise<string> {
@@ -89,8 +96,12 @@ export const userDelete: Command = async ({ args, cluster }) => {
 export const userGrantRole: Command = async ({ args, cluster }) => {
   const [user = '', role = ''] = args;
   const { admin } = await cluster();
+  // The grant reports any error, and must reach the member's audit log even if it is denied.
+  const before = await admin.users.roles(user).catch(ignore('PERMISSION_DENIED')).catch(ignore('USER_NOT_FOUND'));
   await admin.users.grantRole(user, role);
-  return doneView(oneLine(`granted role ${role} to user ${user}`), { user, role });
+  const text =
+    before?.includes(role) === true ? `user ${user} already has role ${role}` : `granted role ${role} to user ${user}`;
+  return doneView(oneLine(text), { user, role });
 };
 
 export const userRevokeRole: Command = async ({ args, cluster }) => {

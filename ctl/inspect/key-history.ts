@@ -148,10 +148,11 @@ async function watchChanges(
   }
 }
 
-function compactionOrThrow({ compactRevision, cancelReason }: WatchResponse): number {
+function compactionOrThrow({ compactRevision, cancelReason, cancelDetail }: WatchResponse): number {
   if (compactRevision > 0n) return Number(compactRevision);
   const isDenied = cancelReason.includes('permission denied');
-  throw new Failure(isDenied ? 'denied' : 'failed', `the member canceled the watch: ${cancelReason}`);
+  const reason = cancelDetail === undefined ? cancelReason : `permission denied: ${cancelDetail}`;
+  throw new Failure(isDenied ? 'denied' : 'failed', `the member canceled the watch: ${reason}`);
 }
 
 function changeFromEvent({ type, kv, deleteCause }: Event): Change {

@@ -25,6 +25,7 @@ import { createDiagnosis } from '../wiring/diagnosis.js';
 import { createInitialRoot } from '../wiring/initial-root.js';
 import { type Maintenance, maintenanceOf } from '../wiring/maintenance.js';
 import type { NodeParts } from '../wiring/parts.js';
+import { createTokenSharing } from '../wiring/token-scheme.js';
 import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
 import type { SplitGuard } from './split-guard.js';
@@ -121,11 +122,12 @@ export async function buildServices(
   const work = new WorkMonitor({ node, recipes: member.recipes, times, clock });
   page.attach({ guard, node, member, space, times, work, store, transport, heartbeatMs, quotaBytes, build });
   const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
+  const tokenSharing = createTokenSharing(context, parts);
   let clients: ClientServer;
   try {
     gate = createInitialRoot(context, parts);
     health = new MemberHealth(node, systemClock, () => diskCalls.longestMs, gate, missing);
-    clients = await openClientPort(context, parts, diagnosis, work, gate);
+    clients = await openClientPort(context, parts, { diagnosis, work, gate, tokenSharing });
   } catch (error) {
     await transport.stop();
     throw error;
@@ -134,6 +136,7 @@ export async function buildServices(
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
   const promotions = new LearnerPromotion(node, member.admin, clock);
   const tasks = [stats.loopDelays, firstElection, promotions, ...maintenance.tasks, diagnosis];
+  if (tokenSharing !== undefined) tasks.push(tokenSharing);
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
   const clientUrls = clients.addresses.map(({ url }) => url);
   const peerUrls = transport.listening.map(({ url }) => url);

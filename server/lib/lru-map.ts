@@ -16,6 +16,11 @@ export class LruMap<Key, Value> {
     return value;
   }
 
+  /** Iterates from the least recently used value, and does not count as a use. */
+  values(): Iterable<Value> {
+    return this.#entries.values();
+  }
+
   set(key: Key, value: Value): void {
     this.#entries.delete(key);
     this.#entries.set(key, value);

@@ -8,8 +8,8 @@ import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Origin } from '../node/codec/logged-command.js';
 import type { Action } from '../state/auth/authorize.js';
-import { NOBODY } from '../state/model/caller.js';
-import { describeDenial } from '../state/auth/denial.js';
+import { type Caller, NOBODY } from '../state/model/caller.js';
+import { describeLateDenial, explained } from '../state/auth/denial.js';
 import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
 import type { Command, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
@@ -93,8 +93,8 @@ export class Requests {
   }
 
   #propose<T>({ command, stamp, options }: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
-    const waiter = new ResultWaiter(this, this.deadline(options), answer);
     const { caller = NOBODY } = options ?? {};
+    const waiter = new ResultWaiter(this, this.deadline(options), caller, answer);
     try {
       if (command.kind === 'txn') this.assertTxnCost(command);
       assertOwnerRoom(this.#node, command, caller, stamp);
@@ -129,11 +129,14 @@ export class Requests {
    */
   assertAllowed(action: Action, options: RequestOptions | undefined): void {
     const refusal = this.#refusalOf(action, options);
-    if (refusal?.code === 'PERMISSION_DENIED') {
-      const detail = describeDenial(this.#node.machine.auth, options?.caller ?? NOBODY, action);
-      throw new QuorateError('PERMISSION_DENIED', detail || refusal.detail);
-    }
-    if (refusal !== undefined) throw outcomeToError(refusal);
+    if (refusal !== undefined)
+      throw outcomeToError(explained(this.#node.machine, options?.caller ?? NOBODY, action, refusal));
+  }
+
+  /** Returns the error for a write that was refused when it was applied. */
+  applyError(refusal: Refusal, caller: Caller): QuorateError {
+    if (refusal.code !== 'PERMISSION_DENIED') return outcomeToError(refusal);
+    return new QuorateError(refusal.code, describeLateDenial(this.#node.machine.auth, caller));
   }
 
   #refusalOf(action: Action, options: RequestOptions | undefined): Refusal | undefined {
@@ -217,12 +220,14 @@ export class Requests {
 class ResultWaiter<T> implements ProposalWaiter {
   readonly deadline: number;
   readonly #requests: Requests;
+  readonly #caller: Caller;
   readonly #answer: (applied: Applied) => Maybe<T>;
   readonly #answered = createDeferred<T>();
 
-  constructor(requests: Requests, deadline: number, answer: (applied: Applied) => Maybe<T>) {
+  constructor(requests: Requests, deadline: number, caller: Caller, answer: (applied: Applied) => Maybe<T>) {
     this.#requests = requests;
     this.deadline = deadline;
+    this.#caller = caller;
     this.#answer = answer;
   }
 
@@ -233,7 +238,7 @@ class ResultWaiter<T> implements ProposalWaiter {
   applied(applied: Applied): void {
     const { resolve, reject } = this.#answered;
     settle(resolve, reject, () => {
-      if (!applied.outcome.ok) throw outcomeToError(applied.outcome);
+      if (!applied.outcome.ok) throw this.#requests.applyError(applied.outcome, this.#caller);
       return this.#requests.within(this.deadline, 'OUTCOME_UNKNOWN', this.#answer(applied));
     });
   }

@@ -38,7 +38,7 @@ export function isWatchFault(reason: WatchRefusal): reason is WatchFault {
 export type WatchOutput =
   /** The first output of a watcher. All of its events follow, and they have revisions above `revision`. */
   | { readonly kind: 'created'; readonly watchId: bigint; readonly revision: number }
-  | { readonly kind: 'refused'; readonly reason: WatchRefusal; readonly revision: number }
+  | { readonly kind: 'refused'; readonly reason: WatchRefusal; readonly revision: number; readonly detail?: string }
   | WatchBatch
   /** All events up to `revision` were delivered to this watcher or, with ALL_WATCHERS, to all on the stream. */
   | { readonly kind: 'progress'; readonly watchId: bigint; readonly revision: number }

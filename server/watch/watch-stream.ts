@@ -26,8 +26,8 @@ export interface StreamHost {
   closed(stream: WatchStream): void;
 }
 
-/** Returns the error code if the stream's client may not watch the range now, otherwise undefined. */
-export type WatchAuthorizer = (range: KeyRange) => ErrorCode | undefined;
+/** Returns the error if the stream's client may not watch the range now, otherwise undefined. */
+export type WatchAuthorizer = (range: KeyRange) => { readonly code: ErrorCode; readonly detail: string } | undefined;
 
 export type StreamWatcher = Watcher<WatchStream>;
 
@@ -211,11 +211,17 @@ export class WatchStream {
     return this.takesHistory ? this.#host.limits.streamBytesMax - this.#bytes : 0;
   }
 
+  /** Whether this member's state, which may be stale, denies the client a watch of `range`. */
+  isDenied(range: KeyRange): boolean {
+    return this.#authorize(range)?.code === 'PERMISSION_DENIED';
+  }
+
   /** Creates a watcher and queues a 'created' or 'refused' response. With `id` 0n, the stream assigns an ID. */
   create(spec: WatchSpec, id = 0n): void {
     const { revision } = this.#host;
     const denied = this.#authorize(spec);
-    if (denied !== undefined) return this.#refuse(denied);
+    if (denied !== undefined)
+      return this.#enqueueControl({ kind: 'refused', reason: denied.code, detail: denied.detail, revision });
     if (spec.startRevision < 0) return this.#refuse('negativeStart');
     const isRange = spec.rangeEnd !== '' && spec.rangeEnd !== '\0';
     if (isRange && spec.rangeEnd <= spec.key) return this.#refuse('emptyRange');
@@ -249,11 +255,11 @@ export class WatchStream {
   /** Cancels watchers that lost permission in an auth change. On an invalid login, the RPC layer ends the stream. */
   checkPermissions(): void {
     for (const watcher of this.#watchers.values()) {
-      const reason = this.#authorize(watcher.spec);
+      const { code: reason, detail = '' } = this.#authorize(watcher.spec) ?? {};
       if (reason !== 'PERMISSION_DENIED') continue;
       this.#remove(watcher);
       const { revision } = this.#host;
-      this.#enqueueControl({ kind: 'canceled', watchId: watcher.id, revision, compactRevision: 0, reason });
+      this.#enqueueControl({ kind: 'canceled', watchId: watcher.id, revision, compactRevision: 0, reason, detail });
     }
   }
 
@@ -436,13 +442,17 @@ export class WatchStream {
   #push(entry: Entry): void {
     this.#queue.push(entry);
     this.#bytes += entry.bytes;
-    this.#host.memory.add(ENTRY_HEAP_BYTES + (entry.watcher === undefined ? 0 : EventRun.hold(entry.run)));
+    this.#host.memory.add(
+      ENTRY_HEAP_BYTES + (entry.watcher === undefined ? detailBytes(entry.output) : EventRun.hold(entry.run)),
+    );
   }
 
   /** Stops counting an entry that leaves the output queue. */
   #drop(entry: Entry): void {
     this.#bytes -= entry.bytes;
-    this.#host.memory.remove(ENTRY_HEAP_BYTES + (entry.watcher === undefined ? 0 : EventRun.release(entry.run)));
+    this.#host.memory.remove(
+      ENTRY_HEAP_BYTES + (entry.watcher === undefined ? detailBytes(entry.output) : EventRun.release(entry.run)),
+    );
   }
 
   #canMerge(waiting: WaitingBatch, run: EventRun, bytes: number): boolean {
@@ -474,4 +484,9 @@ export class WatchStream {
     const { streamBatchesMax, streamBytesMax } = this.#host.limits;
     return (this.#queue.length - this.#taken) * 2 <= streamBatchesMax && this.#bytes * 2 <= streamBytesMax;
   }
+}
+
+/** Returns the heap that the error detail of a control response takes. */
+function detailBytes(output: WatchOutput): number {
+  return 'detail' in output ? 2 * (output.detail?.length ?? 0) : 0;
 }

@@ -7,6 +7,7 @@ import { isWildcard } from '../lib/endpoint-url.js';
 import { OriginCheck } from '../http/origin-check.js';
 import { receiveOverheadBytes } from '../rpc/client-services.js';
 import { DEFAULT_CLUSTER_TOKEN } from '../config/config-options.js';
+import type { TokenSharing } from '../member/auth/token-sharing.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
 import type { WorkMonitor } from '../member/work/work-monitor.js';
 import { createMemberServices } from '../member/member-services.js';
@@ -17,12 +18,17 @@ import { type ClientServer, startClientServer } from '../rpc/client-server.js';
 import { WatchCalls } from '../rpc/watch/watch-service.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
+interface ClientPortParts {
+  readonly diagnosis: NodeDiagnosis;
+  readonly work: WorkMonitor;
+  readonly gate: StartGate | undefined;
+  readonly tokenSharing: TokenSharing | undefined;
+}
+
 export function openClientPort(
   { certificates, probes, heap, stats, page, tokens, clock, logger }: ProcessParts,
   { config, clusterId, transport, random, node, member }: NodeParts,
-  diagnosis: NodeDiagnosis,
-  work: WorkMonitor,
-  gate: StartGate | undefined,
+  { diagnosis, work, gate, tokenSharing }: ClientPortParts,
 ): Promise<ClientServer> {
   const { electionTimeoutMs: electionMs, console: mode = 'auto' } = config;
   const { leases, sessions, grants, auth } = createMemberServices({
@@ -54,7 +60,10 @@ export function openClientPort(
     logger,
   };
   // The consoles of other members need this even if this member serves none.
-  transport.reports.acceptTasks((task) => performTask(sources, task));
+  transport.reports.acceptTasks(async (task) => ({
+    ...(await performTask(sources, task)),
+    ...tokenSharing?.receive(task),
+  }));
   return startClientServer({
     member,
     watches: member,

@@ -1,6 +1,6 @@
 /** Gives the web console its access to the member, with the permissions of the user who sent the request. */
 import type { Socket } from 'node:net';
-import type { DelegateReply } from '@quorate/proto/quorate/internal/peer.js';
+import { type DelegateReply, DelegateRequest } from '@quorate/proto/quorate/internal/peer.js';
 import type { ConsoleDeps } from '../http/console/console-http.js';
 import type { ConsoleAccess, LeaseFacts, MemberWatches, SessionFacts } from '../http/console/console-port.js';
 import { byteStringFrom } from '../lib/bytes.js';
@@ -20,6 +20,7 @@ import type { StartGate } from '../rpc/call/start-gate.js';
 import type { DelegatedTask, PeerReports } from '../rpc/peer/peer-reports.js';
 import type { WatchCalls } from '../rpc/watch/watch-service.js';
 import type { Action } from '../state/auth/authorize.js';
+import { explained } from '../state/auth/denial.js';
 import { authorizeAtEntry } from '../state/auth/entry-rules.js';
 import type { Caller } from '../state/model/caller.js';
 import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.js';
@@ -43,7 +44,6 @@ export interface ConsoleSources {
 }
 
 const ADMINISTER = { kind: 'administer' } as const;
-const NO_TASK: DelegatedTask = { leases: [], transferTo: 0n, watches: false, client: '', load: false };
 /** The most watch streams that one member lists. */
 const WATCH_STREAMS_MAX = 200;
 const CATCH_UP_MS = 3_000;
@@ -58,6 +58,7 @@ export async function performTask(sources: ConsoleSources, task: DelegatedTask):
     renewals: diagnosis.renewals(leases).renewals.map((one) => ({ ...one, ageMs: BigInt(Math.floor(one.ageMs)) })),
     watches: task.watches ? watchCalls.slowest(WATCH_STREAMS_MAX) : [],
     load: task.load ? [...diagnosis.loadHistory()] : [],
+    tokenExtensions: [],
   };
 }
 
@@ -65,8 +66,7 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
   const { node, auth, gate, grantStats, clock, logger } = sources;
   const delegate = (id: bigint, task: Partial<DelegatedTask>): Promise<DelegateReply> => {
     if (id === 0n) throw new QuorateError('NO_LEADER');
-    const whole = { ...NO_TASK, ...task };
-    return id === node.id ? performTask(sources, whole) : sources.peerReports.delegate(id, whole);
+    return id === node.id ? performTask(sources, DelegateRequest.create(task)) : sources.peerReports.delegate(id, task);
   };
   return (token, socket) => {
     if (gate?.isOpen === false) throw new QuorateError('NO_LEADER', gate.reason);
@@ -173,7 +173,7 @@ function stateReaders({ node, clock, member: { recipes } }: ConsoleSources, call
 
 function assertAllowed({ machine }: RaftNode, caller: Caller, action: Action): void {
   const refusal = machine.authorize(caller, action);
-  if (refusal !== undefined) throw outcomeToError(refusal);
+  if (refusal !== undefined) throw outcomeToError(explained(machine, caller, action, refusal));
 }
 
 /** Returns a transport whose calls carry the user's token, address and client certificate. */

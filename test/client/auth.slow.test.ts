@@ -125,6 +125,24 @@ it('a watch fails with PERMISSION_DENIED within a second after its role is revok
   await cluster.run(alice.close());
 });
 
+it('a lagging follower allows a watch whose permission was just granted, and keeps the order of requests', async () => {
+  const { cluster, change } = await started();
+  await change(enable);
+  const { nodes } = cluster;
+  const id = nodes.followers()[0]?.node.id;
+  for (const address of cluster.addresses.filter((_, at) => nodes.ids[at] !== id)) cluster.network.refuse(address);
+  const alice = await cluster.connect(as('alice'));
+  nodes.network = ({ to }) => [to === id ? 200 : 1];
+  await change({ kind: 'grantPermission', role: 'as', permission: { key: 'c', rangeEnd: 'd', right: 'read' } });
+  const firsts = ['c', 'x', 'a'].map((prefix) => alice.watch({ prefix })[Symbol.asyncIterator]().next());
+  expect(await cluster.run(Promise.allSettled(firsts))).toMatchObject([
+    { status: 'fulfilled' },
+    { reason: { code: 'PERMISSION_DENIED' } },
+    { status: 'fulfilled' },
+  ]);
+  await cluster.run(alice.close());
+});
+
 it('a client keeps its other leases when it loses the permission to renew one', async () => {
   const { cluster, change } = await started();
   await change(

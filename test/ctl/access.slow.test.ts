@@ -60,6 +60,25 @@ describe('quoratectl with authentication enabled', () => {
     expect(await as('get', 'x', '--user', "alice:alice's")).toBe(6);
   });
 
+  it('reports no change that it did not make', async () => {
+    const asRoot = (line: string) => runCtl([...line.split(' '), '--user', 'root:secret'], { environment });
+    await asRoot('user add node --no-password');
+    expect(await asRoot('user passwd node:new')).toMatchObject({
+      code: 1,
+      output: '',
+      errors: expect.stringContaining('--no-password'),
+    });
+    expect((await asRoot('user grant-role root root')).output).toBe('user root already has role root\n');
+  });
+
+  it.each(['user list', 'compact 1', 'history x', 'locks show x'])(
+    'names the user when it denies `%s`',
+    async (line) => {
+      const { code, errors } = await runCtl([...line.split(' '), '--user', "alice:alice's"], { environment });
+      expect([code, errors]).toEqual([6, expect.stringContaining('the user "alice"')]);
+    },
+  );
+
   it('reads credentials from flags, a password file or the environment', async () => {
     expect(await as('put', 'x', 'y', '--user', 'root', '--password-file', passwordFile)).toBe(0);
     expect(await as('get', 'x', '--user', 'root:secret')).toBe(0);

@@ -57,6 +57,8 @@ interface MethodDescriptor {
  * Quorate's extensions to etcd's messages, and their types. Field numbers start at 1000, and etcd clients skip them.
  */
 const extensions = [
+  'message etcdserverpb.AuthUserChangePasswordResponse 1000 no_password bool in _no_password',
+  'message etcdserverpb.WatchResponse 1000 cancel_detail string in _cancel_detail',
   'message etcdserverpb.LeaseRevokeRequest 1000 forced bool in _forced',
   'message etcdserverpb.LeaseKeepAliveRequest 1000 binding etcdserverpb.LeaseBinding in _binding',
   'message etcdserverpb.LeaseKeepAliveResponse 1000 binding_epoch string in _binding_epoch',

@@ -199,7 +199,11 @@ export interface AuthUserDeleteResponse {
 /** Confirms that the password was changed. */
 export interface AuthUserChangePasswordResponse {
   /** The responding member, with its store revision and Raft term. */
-  header: ResponseHeader | undefined;
+  header:
+    | ResponseHeader
+    | undefined;
+  /** Quorate extension: true if the user was created without a password, and therefore still has none. */
+  noPassword?: boolean | undefined;
 }
 
 /** Confirms that the role was granted. */
@@ -1732,13 +1736,16 @@ export const AuthUserDeleteResponse: MessageFns<AuthUserDeleteResponse> = {
 };
 
 function createBaseAuthUserChangePasswordResponse(): AuthUserChangePasswordResponse {
-  return { header: undefined };
+  return { header: undefined, noPassword: undefined };
 }
 
 export const AuthUserChangePasswordResponse: MessageFns<AuthUserChangePasswordResponse> = {
   encode(message: AuthUserChangePasswordResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
       ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.noPassword !== undefined) {
+      writer.uint32(8000).bool(message.noPassword);
     }
     return writer;
   },
@@ -1764,6 +1771,14 @@ export const AuthUserChangePasswordResponse: MessageFns<AuthUserChangePasswordRe
             message.header = ResponseHeader.decode(reader, reader.uint32());
             continue;
           }
+          case 1000: {
+            if (tag !== 8000) {
+              break;
+            }
+
+            message.noPassword = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1784,6 +1799,7 @@ export const AuthUserChangePasswordResponse: MessageFns<AuthUserChangePasswordRe
     message.header = (object.header !== undefined && object.header !== null)
       ? ResponseHeader.fromPartial(object.header)
       : undefined;
+    message.noPassword = object.noPassword ?? undefined;
     return message;
   },
 };

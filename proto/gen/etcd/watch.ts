@@ -106,6 +106,8 @@ export interface WatchResponse {
   fragment: boolean;
   /** The events, in revision order, and within a revision in operation order. */
   events: Event[];
+  /** Quorate extension: the user and the keys of a denial. etcd's clients compare the whole text of `cancel_reason`. */
+  cancelDetail?: string | undefined;
 }
 
 function createBaseWatchRequest(): WatchRequest {
@@ -505,6 +507,7 @@ function createBaseWatchResponse(): WatchResponse {
     cancelReason: "",
     fragment: false,
     events: [],
+    cancelDetail: undefined,
   };
 }
 
@@ -539,6 +542,9 @@ export const WatchResponse: MessageFns<WatchResponse> = {
     }
     for (const v of message.events) {
       Event.encode(v!, writer.uint32(90).fork()).join();
+    }
+    if (message.cancelDetail !== undefined) {
+      writer.uint32(8002).string(message.cancelDetail);
     }
     return writer;
   },
@@ -620,6 +626,14 @@ export const WatchResponse: MessageFns<WatchResponse> = {
             message.events.push(Event.decode(reader, reader.uint32()));
             continue;
           }
+          case 1000: {
+            if (tag !== 8002) {
+              break;
+            }
+
+            message.cancelDetail = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -649,6 +663,7 @@ export const WatchResponse: MessageFns<WatchResponse> = {
     message.cancelReason = object.cancelReason ?? "";
     message.fragment = object.fragment ?? false;
     message.events = object.events?.map((e) => Event.fromPartial(e)) || [];
+    message.cancelDetail = object.cancelDetail ?? undefined;
     return message;
   },
 };

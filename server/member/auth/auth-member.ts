@@ -160,12 +160,20 @@ export class NodeAuthMember {
     return this.change({ kind: 'enable', tokenKey: this.#secrets.newKey() }, options);
   }
 
-  async changePassword({ password, ...change }: PasswordChange, options?: RequestOptions): Promise<{ header: Header }> {
+  /** `noPassword` is true for a certificate-only user, which a password change leaves without a password. */
+  async changePassword(
+    { password, ...change }: PasswordChange,
+    options?: RequestOptions,
+  ): Promise<{ header: Header; noPassword?: boolean }> {
     // Authorize before hashing the password, because hashing is expensive.
     await this.#requests.allow(ADMINISTER, options);
     const isPlain = typeof password === 'string';
     const hash = isPlain ? await this.#logins.run(() => this.#secrets.hash(password)) : (password?.hash ?? '');
-    return this.change({ ...change, password: hash }, options);
+    const command = { kind: 'changeAuth', change: { ...change, password: hash } } as const;
+    return this.#requests.propose(command, options, ({ revision }) => ({
+      header: this.#requests.header(revision),
+      noPassword: this.#node.machine.auth.user(change.name)?.password === '',
+    }));
   }
 
   change(change: AuthChange, options?: RequestOptions): Promise<{ header: Header }> {

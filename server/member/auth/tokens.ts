@@ -1,18 +1,20 @@
 /**
  * Signed auth tokens that any member can verify locally. A token holds a login id and an expiry on the replicated
- * clock, and is signed with a replicated key. As in etcd, each use extends its life, but only on the member that saw
- * the use.
+ * clock, and is signed with a replicated key. As in etcd, each use extends its life. token-sharing.ts passes the
+ * extensions to the other members.
  */
 import { LruMap } from '../../lib/lru-map.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { UserRecord } from '../../state/model/auth-records.js';
 import type { AuthView } from '../../state/auth/auth-table.js';
 import type { Caller } from '../../state/model/caller.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
 import type { Secrets } from './secrets.js';
+import { hasExpired, TokenExtensions } from './token-extensions.js';
 
 /** Issues and verifies auth tokens. `timeMs` is the current time on the cluster's replicated clock. */
 export interface TokenScheme {
+  /** Absent if a use does not extend a token. */
+  readonly extensions?: TokenExtensions;
   /** Returns a token for `user`. Throws if this member is not configured to issue tokens. */
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
   /** Returns the token's user, or undefined if the token is invalid or expired. May throw AUTH_OLD_REVISION. */
@@ -25,18 +27,21 @@ export interface TokensDeps {
 }
 
 interface Known {
+  readonly id: string;
   readonly login: Caller;
   /** The signing key that the token was verified with. The cache entry is invalid under any other key. */
   readonly key: ByteString;
-  expiresAt: number;
+  /** The signed expiry. */
+  readonly expiresAt: number;
 }
 
-/** Size of the cache of verified tokens, which also records their extended expiry. */
+/** Size of the cache of verified tokens. */
 const KNOWN_MAX = 16_384;
 const RADIX = 36;
 const FORM = /^([0-9a-z]{1,11})\.([0-9a-z]{1,11})\.([\w-]{43})$/;
 
 export class Tokens implements TokenScheme {
+  readonly extensions = new TokenExtensions();
   readonly #deps: TokensDeps;
   readonly #known = new LruMap<string, Known>(KNOWN_MAX);
 
@@ -54,16 +59,18 @@ export class Tokens implements TokenScheme {
     const key = settings.tokenKey;
     const known = this.#known.get(token) ?? this.#checked(key, token);
     if (known === undefined || known.key !== key) return undefined;
-    // The replicated clock advances in steps, so `expiresAt` may be up to one step too early. Allow for that step.
-    if (known.expiresAt + CLUSTER_TIME_PERIOD_MS < timeMs) return undefined;
-    known.expiresAt = Math.max(known.expiresAt, timeMs + this.#deps.ttlMs);
+    const expiresAt = Math.max(known.expiresAt, this.extensions.expiryOf(known.id));
+    if (hasExpired(expiresAt, timeMs)) return undefined;
+    const extended = timeMs + this.#deps.ttlMs;
+    if (extended > expiresAt) this.extensions.add({ id: known.id, expiresAt: extended });
     return known.login;
   }
 
   #checked(key: ByteString, token: string): Known | undefined {
     const [, login = '', expiresAt = '', signature = ''] = FORM.exec(token) ?? [];
-    if (signature === '' || !this.#deps.secrets.isSigned(key, `${login}.${expiresAt}`, signature)) return undefined;
-    const known = { login: Number.parseInt(login, RADIX), key, expiresAt: Number.parseInt(expiresAt, RADIX) };
+    const id = `${login}.${expiresAt}`;
+    if (signature === '' || !this.#deps.secrets.isSigned(key, id, signature)) return undefined;
+    const known = { id, login: Number.parseInt(login, RADIX), key, expiresAt: Number.parseInt(expiresAt, RADIX) };
     this.#known.set(token, known);
     return known;
   }

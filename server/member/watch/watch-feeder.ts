@@ -5,6 +5,7 @@
 import { InvariantError } from '#common/assert.js';
 import type { Clock } from '../../lib/clock.js';
 import { HeapAccount } from '../../lib/heap-account.js';
+import { explained } from '../../state/auth/denial.js';
 import { NOBODY } from '../../state/model/caller.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { Audience } from '../../watch/audience.js';
@@ -63,7 +64,13 @@ export class WatchFeeder {
     const owner = sender === undefined ? ownerLabel(user) : senderLabel(user, sender);
     return this.hub.open(
       reader,
-      (range) => this.#node.machine.authorize(caller, { kind: 'watch', ...range })?.code,
+      (range) => {
+        const { machine } = this.#node;
+        const action = { kind: 'watch', ...range } as const;
+        const refusal = machine.authorize(caller, action);
+        // etcd's clients compare the text of a login error, so it must not have a detail.
+        return refusal && explained(machine, caller, action, { ...refusal, detail: '' });
+      },
       owner,
     );
   }

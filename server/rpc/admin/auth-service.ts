@@ -51,7 +51,8 @@ function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
   calls.serve(AuthDefinition, userAdd, addUser, { shape: { 3: FLAT } });
   calls.serve(AuthDefinition, userChangePassword, async (request, { options }) => {
     const password = passwordFrom(request) ?? NO_PASSWORD_MATCHES;
-    return headerOnly(await auth.changePassword({ kind: 'setPassword', name: request.name, password }, options));
+    const reply = await auth.changePassword({ kind: 'setPassword', name: request.name, password }, options);
+    return { ...headerOnly(reply), ...(reply.noPassword === true && { noPassword: true }) };
   });
   calls.serve(AuthDefinition, userDelete, ({ name }, { options }) => change({ kind: 'deleteUser', name }, options));
   calls.serve(AuthDefinition, userGrantRole, ({ user, role }, { options }) =>

@@ -1,4 +1,4 @@
-/** The RPCs with which a member serves an operator for its peers: Inspect for Diagnosis.Collect, Delegate for the console. */
+/** Peer RPCs outside Raft: Inspect for Diagnosis.Collect, and Delegate for the console and for auth tokens. */
 import { type ServiceError, status } from '@grpc/grpc-js';
 import {
   DelegateReply,
@@ -70,12 +70,12 @@ export class PeerReports {
   }
 
   /** Has a peer perform a task. Rejects with an Error that names the reason. */
-  async delegate(peer: bigint, task: DelegatedTask): Promise<DelegateReply> {
+  async delegate(peer: bigint, task: Partial<DelegatedTask>): Promise<DelegateReply> {
     const target = this.#deps.targetOf(peer);
     if (typeof target === 'string') throw new Error(target);
     const greeting = hello(this.#deps.identity, peer, 'inspect', target.directoryId);
-    const request = encodeMessage(DelegateRequest, { ...task, hello: greeting });
-    const timeoutMs = task.transferTo === 0n ? TIMEOUT_MS : TRANSFER_TIMEOUT_MS;
+    const request = encodeMessage(DelegateRequest, DelegateRequest.create({ ...task, hello: greeting }));
+    const timeoutMs = (task.transferTo ?? 0n) === 0n ? TIMEOUT_MS : TRANSFER_TIMEOUT_MS;
     const reply = await callPeer(target, DELEGATE_PATH, request, timeoutMs).catch((error: Partial<ServiceError>) => {
       const isOld = error.code === status.UNIMPLEMENTED;
       throw new Error(isOld ? 'the other member runs an older release' : error.details || messageOf(error));

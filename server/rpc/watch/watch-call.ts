@@ -8,6 +8,7 @@ import { clampedInteger } from '../../lib/integers.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Random } from '../../lib/random.js';
+import type { AuthMember } from '../../member/auth/auth-member.js';
 import type { CallStats } from '../../stats/call-stats.js';
 import {
   eventSize,
@@ -31,6 +32,8 @@ import { FLAT, type MessageShape } from '../framing/wire-check.js';
 export interface WatchCallDeps {
   readonly source: WatchSource;
   readonly caller: Caller;
+  /** Confirms a denial with the leader. Default: this member's state decides. */
+  readonly auth?: Pick<AuthMember, 'allow'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly stats: Pick<CallStats, 'refused'>;
@@ -69,6 +72,8 @@ export class WatchCall implements StreamReader {
   #lastReadAt = 0;
   #readProgress: number | undefined;
   #isPaused = false;
+  /** True while a create request waits for the leader. Later requests wait too, because responses keep their order. */
+  #isAuthorizing = false;
   #isEncoding = false;
   #joined: JoinedResponse | undefined;
   #isOver = false;
@@ -124,7 +129,7 @@ export class WatchCall implements StreamReader {
     if (this.#isOver) return;
     try {
       const { requestUnion: request } = decodeMessage(WatchRequest, bytes, requestShape);
-      if (request?.$case === 'createRequest') this.#stream.create(specFrom(request.value), request.value.watchId);
+      if (request?.$case === 'createRequest') this.#create(specFrom(request.value), request.value.watchId);
       else if (request?.$case === 'cancelRequest') this.#stream.cancel(request.value.watchId);
       else if (request?.$case === 'progressRequest') this.#stream.requestProgress();
     } catch (error) {
@@ -136,7 +141,25 @@ export class WatchCall implements StreamReader {
     this.#call.pause();
   }
 
+  /** Clients never retry a denied watch, so the member first catches up: the permission may just have been granted. */
+  #create(spec: WatchSpec, id: bigint): void {
+    const { auth, caller } = this.#deps;
+    if (auth === undefined || !this.#stream.isDenied(spec)) return this.#stream.create(spec, id);
+    this.#isAuthorizing = true;
+    const decide = (): void => {
+      if (this.#isOver) return;
+      this.#isAuthorizing = false;
+      this.#stream.create(spec, id);
+      this.#pump();
+    };
+    auth.allow({ kind: 'watch', ...spec }, { caller }).then(decide, (error: unknown) => {
+      if (error instanceof QuorateError && error.code === 'PERMISSION_DENIED') decide();
+      else this.end(new QuorateError('TIMEOUT', 'no leader confirmed the permissions for a watch', { cause: error }));
+    });
+  }
+
   get #takesRequests(): boolean {
+    if (this.#isAuthorizing) return false;
     return this.#stream.queued.outputs < (this.#stream.isMemberFull ? outputsMin : outputsMax);
   }
 

@@ -33,6 +33,12 @@ function reasonText(reason: WatchRefusal, detail = ''): string {
   return `rpc error: code = ${name} desc = ${text}${detail === '' ? '' : `: ${detail}`}`;
 }
 
+/** The detail of a denial has its own field, so that `cancel_reason` keeps etcd's text. */
+function reasonFields(reason: WatchRefusal, detail?: string): Pick<WatchResponse, 'cancelReason' | 'cancelDetail'> {
+  if (reason === 'PERMISSION_DENIED') return { cancelReason: reasonText(reason), cancelDetail: detail };
+  return { cancelReason: reasonText(reason, detail) };
+}
+
 const NO_WATCHER = -1n;
 /** The protobuf tag of `WatchResponse.events`: field 11, length-delimited. */
 const EVENTS_TAG = (11 << 3) | 2;
@@ -63,15 +69,15 @@ export class WatchEncoder {
       case 'created':
         return [[header, encodeFields({ watchId: output.watchId, created: true })]];
       case 'refused': {
-        const cancelReason = reasonText(output.reason);
-        return [[header, encodeFields({ watchId: NO_WATCHER, created: true, canceled: true, cancelReason })]];
+        const reason = reasonFields(output.reason, output.detail);
+        return [[header, encodeFields({ watchId: NO_WATCHER, created: true, canceled: true, ...reason })]];
       }
       case 'progress':
         return [[header, idField(output.watchId)]];
       case 'canceled': {
         const compactRevision = BigInt(output.compactRevision);
-        const cancelReason = output.reason === undefined ? '' : reasonText(output.reason, output.detail);
-        return [[header, encodeFields({ watchId: output.watchId, canceled: true, compactRevision, cancelReason })]];
+        const reason = output.reason && reasonFields(output.reason, output.detail);
+        return [[header, encodeFields({ watchId: output.watchId, canceled: true, compactRevision, ...reason })]];
       }
       case 'events':
         return this.#messagesOf(output, header);

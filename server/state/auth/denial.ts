@@ -2,33 +2,122 @@
  * Builds the detail of a PERMISSION_DENIED error, naming the missing permission. Only the member that received the
  * request adds it: error texts from apply are replicated in stored replies, so they must not differ between releases.
  */
+import { formatId } from '#common/format.js';
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
+import type { GrantView } from '../grant/grant-table.js';
+import type { LeaseView } from '../lease/lease-table.js';
 import type { TxnOp } from '../model/command.js';
-import { FROM_KEY_ON, isSingleKey, type KeyRange, lockKeysOf } from '../model/key-range.js';
+import { FROM_KEY_ON, isSingleKey, type KeyRange, lockKeysOf, singleKeyRange } from '../model/key-range.js';
+import type { Refusal } from '../model/refusal.js';
 import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.js';
 import type { AuthView } from './auth-table.js';
 import type { Action } from './authorize.js';
 import type { Caller } from '../model/caller.js';
+import { operationsOf } from './entry-rules.js';
+import type { KeyRights } from './key-rights.js';
 
 interface Need {
   readonly right: 'read' | 'write';
   readonly range: KeyRange;
 }
 
-/**
- * Names the first permission that the caller lacks. Returns '' if the denial concerns no key of the request itself, so
- * that other keys attached to a lease are not disclosed.
- */
-export function describeDenial(auth: AuthView, caller: Caller, action: Action): string {
-  const user = auth.userOf(caller);
-  if (user === undefined) return '';
-  const rights = auth.rightsOf(user);
+interface DenialState {
+  readonly auth: AuthView;
+  readonly leases: LeaseView;
+  readonly grants: GrantView;
+}
+
+/** A longer key is shortened, because the detail travels in a gRPC trailer. */
+const QUOTED_BYTES_MAX = 256;
+
+/** Adds the user and the first permission that it lacks to a denial. Returns any other refusal unchanged. */
+export function explained(state: DenialState, caller: Caller, action: Action, refusal: Refusal): Refusal {
+  if (refusal.code !== 'PERMISSION_DENIED') return refusal;
+  return { ...refusal, detail: describeDenial(state, caller, action, refusal.detail) };
+}
+
+function describeDenial(state: DenialState, caller: Caller, action: Action, reason: string): string {
+  const user = state.auth.userOf(caller);
+  if (user === undefined) return reason;
+  const rights = state.auth.rightsOf(user);
+  const subject = `the user ${JSON.stringify(user.name)}`;
   const lacking = needsOf(action).find(({ right, range }) =>
     right === 'read' ? !rights.mayRead(range) : !rights.mayWrite(range),
   );
-  return lacking === undefined
-    ? ''
-    : `the user ${JSON.stringify(user.name)} may not ${lacking.right} ${formatRange(lacking.range)}`;
+  if (lacking !== undefined) return `${subject} may not ${lacking.right} ${formatRange(lacking.range)}`;
+  if (reason !== '') return `${subject} may not use the lease: ${reason}`;
+  const indirect = new IndirectNeeds(state, user.id, rights).firstLacking(action);
+  return indirect === undefined ? `${subject} needs the role root` : `${subject} may not ${indirect}`;
+}
+
+/** Describes a denial from apply, when the member no longer has the request. */
+export function describeLateDenial(auth: AuthView, caller: Caller): string {
+  const user = JSON.stringify(auth.userOf(caller)?.name ?? '');
+  return `the user ${user} lost a required permission while the request was in flight`;
+}
+
+/**
+ * Describes permissions for keys that a request reaches through a lease or a lock request. It discloses only keys that
+ * the user may read, and the locks on the user's own leases.
+ */
+class IndirectNeeds {
+  readonly #state: DenialState;
+  readonly #userId: number;
+  readonly #rights: KeyRights;
+
+  constructor(state: DenialState, userId: number, rights: KeyRights) {
+    this.#state = state;
+    this.#userId = userId;
+    this.#rights = rights;
+  }
+
+  firstLacking(action: Action): string | undefined {
+    for (const op of operationsOf(action)) {
+      const lacking = this.#ofOperation(op);
+      if (lacking !== undefined) return lacking;
+    }
+    return undefined;
+  }
+
+  #ofOperation(op: Action | TxnOp): string | undefined {
+    switch (op.kind) {
+      case 'leaseRevoke':
+      case 'renewLease':
+        return this.#ofLease(op.id);
+      case 'readLease':
+        return `read all keys of the lease ${formatId(op.id)}`;
+      case 'readGrants':
+        return `read the locks among ${formatRange(op)}`;
+      case 'grantAcquire':
+        return this.#ofLease(op.lease) ?? 'write the other locks of the holder, which a steal would also end';
+      case 'release':
+      case 'grantRelease':
+      case 'grantProclaim':
+      case 'awaitGrant': {
+        const entry = this.#state.grants.find(op.attempt);
+        return entry && this.#ofLocks(entry.names, entry.lease, 'the lock request');
+      }
+      default:
+        return isPlainOp(op) && 'lease' in op && op.lease !== 0n ? this.#ofLease(op.lease) : undefined;
+    }
+  }
+
+  #ofLease(id: bigint): string | undefined {
+    const { leases, grants } = this.#state;
+    const rights = this.#rights;
+    const lease = `the lease ${formatId(id)}`;
+    let last = singleKeyRange('');
+    if (leases.everyKey(id, (key) => rights.mayWrite((last = singleKeyRange(key))), rights))
+      return this.#ofLocks(grants.namesOnLease(id), id, lease);
+    return `write ${rights.mayRead(last) ? formatRange(last) : 'all keys'} of ${lease}`;
+  }
+
+  #ofLocks(names: readonly ByteString[], lease: bigint, source: string): string | undefined {
+    const range = names.map(lockKeysOf).find((keys) => !this.#rights.mayWrite(keys));
+    if (range === undefined) return undefined;
+    const isDisclosed = this.#rights.mayRead(range) || this.#state.leases.get(lease)?.owner === this.#userId;
+    return isDisclosed ? `write ${formatRange(range)}, which ${source} needs` : `write all locks of ${source}`;
+  }
 }
 
 function needsOf(action: Action | TxnOp): readonly Need[] {
@@ -74,5 +163,6 @@ function formatRange(range: KeyRange): string {
 }
 
 function quoted(key: ByteString): string {
-  return JSON.stringify(bytesFrom(key).toString());
+  const start = JSON.stringify(bytesFrom(key.slice(0, QUOTED_BYTES_MAX)).toString());
+  return key.length > QUOTED_BYTES_MAX ? `${start}...` : start;
 }

@@ -63,7 +63,7 @@ function restrictedRightsOf(auth: AuthView, caller: Caller): KeyRights | undefin
   return rights?.isRoot === false ? rights : undefined;
 }
 
-function operationsOf(action: Action | TxnOp): readonly (Action | TxnOp)[] {
+export function operationsOf(action: Action | TxnOp): readonly (Action | TxnOp)[] {
   return action.kind === 'txn' ? [...action.success, ...action.failure].flatMap(operationsOf) : [action];
 }
 

@@ -27,7 +27,7 @@ interface Attached {
 }
 
 /** The read-only part of the table, for code outside apply. */
-export type LeaseView = Pick<LeaseTable, 'size' | 'get' | 'keyCount' | 'keysOf' | 'all' | 'owners'>;
+export type LeaseView = Pick<LeaseTable, 'size' | 'get' | 'keyCount' | 'keysOf' | 'everyKey' | 'all' | 'owners'>;
 
 export function ownerOfLease(lease: LeaseInfo | undefined): Owner {
   return lease?.owner ?? lease?.client ?? '';

@@ -258,6 +258,7 @@ export const DIFFERENCES: readonly Difference[] = [
   { step: /^(?!root).* AuthStatus /, ours: /authRevision: /, reason: 'etcd requires root; Quorate requires no login' },
   { step: /^(?!root).* (Compact|MoveLeader) /, ours: REFUSED, reason: 'etcd does not require root' },
   { step: /^(nobody|liar) Lease/, ours: REFUSED, reason: 'etcd does not require a login' },
+  { step: / UserChangePassword /, ours: /noPassword: true/, reason: 'etcd does not report that it set no password' },
   { step: /^nobody Alarm /, ours: REFUSED, reason: 'etcd lists alarms without a login' },
   {
     step: /^liar (Lock|Unlock|Leader) /,

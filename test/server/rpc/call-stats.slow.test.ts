@@ -104,7 +104,7 @@ it('call metrics count rejected streams and rejected watch creations by error co
   const wake = (): void => queueMicrotask(() => hub.takeReadable()?.reader.readable());
   const hub = new WatchHub({ revision: 1, wake });
   const watches: WatchSource = {
-    watch: (reader) => hub.open(reader, () => 'PERMISSION_DENIED'),
+    watch: (reader) => hub.open(reader, () => ({ code: 'PERMISSION_DENIED', detail: '' })),
     header: (revision) => ({ ...header, revision }),
     isReady: true,
     onReadyChange: () => () => undefined,

@@ -421,7 +421,7 @@ export interface InspectReply {
   events: ClusterEvent[];
 }
 
-/** The tasks that a member's web console delegates to another member. */
+/** The tasks that a member delegates to another member. */
 export interface DelegateRequest {
   /** Identifies the requesting member and the receiver. */
   hello:
@@ -437,6 +437,18 @@ export interface DelegateRequest {
   client: string;
   /** Whether to return the member's load in the last hour. */
   load: boolean;
+  /** The auth tokens that clients have extended by using them. */
+  tokenExtensions: TokenExtension[];
+  /** Whether to return all extensions of auth tokens that the receiver knows. */
+  allExtensions: boolean;
+}
+
+/** The expiry of an auth token after its last use. */
+export interface TokenExtension {
+  /** The token without its signature. */
+  id: string;
+  /** The expiry in cluster time, in milliseconds. */
+  expiresAt: number;
 }
 
 /** The results of the delegated tasks. */
@@ -447,6 +459,8 @@ export interface DelegateReply {
   watches: WatchLag[];
   /** Consecutive periods, oldest first. */
   load: LoadPeriod[];
+  /** The response to `all_extensions`. */
+  tokenExtensions: TokenExtension[];
 }
 
 /** A member's load during about ten seconds. */
@@ -3030,7 +3044,16 @@ export const InspectReply: MessageFns<InspectReply> = {
 };
 
 function createBaseDelegateRequest(): DelegateRequest {
-  return { hello: undefined, leases: [], transferTo: 0n, watches: false, client: "", load: false };
+  return {
+    hello: undefined,
+    leases: [],
+    transferTo: 0n,
+    watches: false,
+    client: "",
+    load: false,
+    tokenExtensions: [],
+    allExtensions: false,
+  };
 }
 
 export const DelegateRequest: MessageFns<DelegateRequest> = {
@@ -3062,6 +3085,12 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     }
     if (message.load !== false) {
       writer.uint32(48).bool(message.load);
+    }
+    for (const v of message.tokenExtensions) {
+      TokenExtension.encode(v!, writer.uint32(58).fork()).join();
+    }
+    if (message.allExtensions !== false) {
+      writer.uint32(64).bool(message.allExtensions);
     }
     return writer;
   },
@@ -3137,6 +3166,22 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
             message.load = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.tokenExtensions.push(TokenExtension.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.allExtensions = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3162,12 +3207,81 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     message.watches = object.watches ?? false;
     message.client = object.client ?? "";
     message.load = object.load ?? false;
+    message.tokenExtensions = object.tokenExtensions?.map((e) => TokenExtension.fromPartial(e)) || [];
+    message.allExtensions = object.allExtensions ?? false;
+    return message;
+  },
+};
+
+function createBaseTokenExtension(): TokenExtension {
+  return { id: "", expiresAt: 0 };
+}
+
+export const TokenExtension: MessageFns<TokenExtension> = {
+  encode(message: TokenExtension, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.expiresAt !== 0) {
+      writer.uint32(17).double(message.expiresAt);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TokenExtension {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTokenExtension();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.expiresAt = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TokenExtension>): TokenExtension {
+    return TokenExtension.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TokenExtension>): TokenExtension {
+    const message = createBaseTokenExtension();
+    message.id = object.id ?? "";
+    message.expiresAt = object.expiresAt ?? 0;
     return message;
   },
 };
 
 function createBaseDelegateReply(): DelegateReply {
-  return { renewals: [], watches: [], load: [] };
+  return { renewals: [], watches: [], load: [], tokenExtensions: [] };
 }
 
 export const DelegateReply: MessageFns<DelegateReply> = {
@@ -3180,6 +3294,9 @@ export const DelegateReply: MessageFns<DelegateReply> = {
     }
     for (const v of message.load) {
       LoadPeriod.encode(v!, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.tokenExtensions) {
+      TokenExtension.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -3221,6 +3338,14 @@ export const DelegateReply: MessageFns<DelegateReply> = {
             message.load.push(LoadPeriod.decode(reader, reader.uint32()));
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.tokenExtensions.push(TokenExtension.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3241,6 +3366,7 @@ export const DelegateReply: MessageFns<DelegateReply> = {
     message.renewals = object.renewals?.map((e) => Renewal.fromPartial(e)) || [];
     message.watches = object.watches?.map((e) => WatchLag.fromPartial(e)) || [];
     message.load = object.load?.map((e) => LoadPeriod.fromPartial(e)) || [];
+    message.tokenExtensions = object.tokenExtensions?.map((e) => TokenExtension.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3596,7 +3722,10 @@ export const PeerDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+    /**
+     * Does the part of a web console's request that only this member can do. The requesting member has authorized it.
+     * Members also exchange the extensions of auth tokens with it.
+     */
     delegate: {
       name: "Delegate",
       requestType: DelegateRequest as typeof DelegateRequest,
@@ -3674,7 +3803,10 @@ export const PeerService = {
     responseSerialize: (value: InspectReply): Buffer => Buffer.from(InspectReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): InspectReply => InspectReply.decode(value),
   },
-  /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+  /**
+   * Does the part of a web console's request that only this member can do. The requesting member has authorized it.
+   * Members also exchange the extensions of auth tokens with it.
+   */
   delegate: {
     path: "/quorate.internal.Peer/Delegate" as const,
     requestStream: false as const,
@@ -3702,7 +3834,10 @@ export interface PeerServer extends UntypedServiceImplementation {
   admit: handleUnaryCall<AdmitRequest, AdmitReply>;
   /** Returns this member's diagnosis to another member, which serves Diagnosis.Collect. */
   inspect: handleUnaryCall<InspectRequest, InspectReply>;
-  /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+  /**
+   * Does the part of a web console's request that only this member can do. The requesting member has authorized it.
+   * Members also exchange the extensions of auth tokens with it.
+   */
   delegate: handleUnaryCall<DelegateRequest, DelegateReply>;
 }
 
@@ -3783,7 +3918,10 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: InspectReply) => void,
   ): ClientUnaryCall;
-  /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+  /**
+   * Does the part of a web console's request that only this member can do. The requesting member has authorized it.
+   * Members also exchange the extensions of auth tokens with it.
+   */
   delegate(
     request: DelegateRequest,
     callback: (error: ServiceError | null, response: DelegateReply) => void,

@@ -2,6 +2,9 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Credentials } from '../../../../server/member/auth/auth-member.js';
+import { TokenSharing } from '../../../../server/member/auth/token-sharing.js';
+import { Tokens } from '../../../../server/member/auth/tokens.js';
+import { nodeSecrets } from '../../../../server/secrets/node-secrets.js';
 import { type Caller, NOBODY } from '../../../../server/state/model/caller.js';
 import type { AuthChange } from '../../../../server/state/model/command.js';
 import { keyQuery } from '../../../../server/state/key-query.js';
@@ -76,11 +79,32 @@ describe('an authenticated user', () => {
     const alice = { caller: await login(leader, 'alice') };
     const revoked = leader.auth.change({ kind: 'revokeRole', user: 'alice', role: 'as' }, { caller: root });
     // The write is allowed when it arrives, but follows the permission change in the log.
-    const writing = codeOf(leader.kv.put(put('a1', 'v'), alice));
+    const writing = leader.kv.put(put('a1', 'v'), alice).catch((error: unknown) => error);
     await cluster.run(revoked);
-    expect(await writing).toBe('PERMISSION_DENIED');
+    expect(await cluster.run(writing)).toMatchObject({
+      code: 'PERMISSION_DENIED',
+      detail: expect.stringContaining('"alice"'),
+    });
     const { kvs } = await cluster.run(leader.kv.range(keyQuery('a1'), { caller: root }));
     expect(kvs).toEqual([]);
+  });
+
+  it('learns the keys of its own lock when a renewal or a release is denied', async () => {
+    const { leader, root } = await startCluster(1);
+    const alice = { caller: await login(leader, 'alice') };
+    const { id } = await cluster.run(leader.leases.grant({ id: 0n, ttl: 60n }, alice));
+    await cluster.run(leader.grants.acquire(acquire('mine', id, { names: ['a1'] }), alice));
+    await cluster.run(leader.auth.change({ kind: 'revokeRole', user: 'alice', role: 'as' }, { caller: root }));
+    const bob = { caller: await login(leader, 'bob') };
+    for (const action of [
+      { kind: 'renewLease', id },
+      { kind: 'grantRelease', attempt: 'mine', to: '' },
+    ] as const) {
+      await expect(cluster.run(leader.auth.allow(action, alice))).rejects.toThrow(
+        '"alice" may not write all keys that begin with "a1/"',
+      );
+      await expect(cluster.run(leader.auth.allow(action, bob))).rejects.toThrow('"bob" may not write all locks of');
+    }
   });
 
   it('loses its tokens and its old password when the password changes', async () => {
@@ -127,6 +151,10 @@ describe('an authenticated user', () => {
       leader.auth.change({ kind: 'grantRole', user: 'alice', role: 'root' }, alice),
     ];
     expect(await Promise.all(refused.map(codeOf))).toEqual(refused.map(() => 'PERMISSION_DENIED'));
+    const details = await Promise.all(refused.map((work) => work.catch(({ detail }: QuorateError) => detail)));
+    expect(details).toEqual(refused.map(() => expect.stringMatching(/^the user "alice" /)));
+    expect(details[0]).toMatch(/may not write all keys of the lease \w{16}$/);
+    expect(details.at(-1)).toBe('the user "alice" needs the role root');
     await cluster.run(leader.grants.acquire(acquire('both', id, { names: ['a', 'secret'] }), asRoot));
     const { queues } = await cluster.run(leader.grants.describe({ key: 'a', rangeEnd: '' }, 1, alice));
     expect(queues.flatMap(({ granted }) => granted.map(({ names }) => names))).toEqual([['a']]);
@@ -164,6 +192,57 @@ describe('an auth token', () => {
     }
     await cluster.clock.advance(6 * 60_000);
     expect(() => leader.auth.callerOf(withToken(token))).toThrow('INVALID_AUTH_TOKEN');
+  });
+
+  it('is extended on all members by a use on one, across partitions and restarts, until it is idle', async () => {
+    const { leader } = await startCluster();
+    const ttlMs = 3_000;
+    const sharings = new Map<bigint, TokenSharing>();
+    let unreachable = 0n;
+    let requests = 0;
+    const start = (id: bigint): Tokens => {
+      const tokens = new Tokens({ secrets: nodeSecrets, ttlMs });
+      const sharing = new TokenSharing({
+        node: cluster.member(id).node,
+        clock: cluster.clock,
+        extensions: tokens.extensions,
+        ttlMs,
+        async send(peer, request) {
+          requests += 1;
+          const receiver = sharings.get(peer);
+          if (receiver === undefined || peer === unreachable) throw new Error('not connected');
+          return receiver.receive(request);
+        },
+      });
+      sharings.get(id)?.stop();
+      sharings.set(id, sharing);
+      sharing.start();
+      return tokens;
+    };
+    const [first, second, third] = [start(1n), start(2n), start(3n)];
+    const { auth, sessions } = leader.node.machine;
+    const [used = '', unused = ''] = ['alice', 'bob']
+      .flatMap((name) => auth.user(name) ?? [])
+      .map((user) => first.issue(user, auth, sessions.timeMs));
+    const accepts = (tokens: Tokens, token: string): boolean =>
+      tokens.loginOf(token, auth, sessions.timeMs) !== undefined;
+    await cluster.clock.advance(2_000);
+    unreachable = 3n;
+    for (let step = 0; step < 11; step += 1) {
+      expect(accepts(first, used)).toBe(true);
+      await cluster.clock.advance(2_000);
+    }
+    expect([accepts(second, used), accepts(third, used), accepts(second, unused)]).toEqual([true, false, false]);
+    unreachable = 0n;
+    await cluster.clock.advance(2_000);
+    expect(accepts(third, used)).toBe(true);
+    const restarted = start(1n);
+    await cluster.clock.advance(2_000);
+    expect(accepts(restarted, used)).toBe(true);
+    requests = 0;
+    await cluster.clock.advance(ttlMs + 20_000);
+    expect([restarted, second, third].map((tokens) => accepts(tokens, used))).toEqual([false, false, false]);
+    expect(requests).toBe(0);
   });
 
   it('is rejected if it is malformed or forged', async () => {

@@ -72,7 +72,7 @@ it('WatchEncoder encodes created, rejected, progress and canceled responses as e
     { kind: 'refused', reason: 'USER_EMPTY', revision: 2 },
     { kind: 'progress', watchId: -1n, revision: 2 },
     { kind: 'canceled', watchId: 3n, revision: 2, compactRevision: 5 },
-    { kind: 'canceled', watchId: 3n, revision: 2, compactRevision: 0, reason: 'PERMISSION_DENIED' },
+    { kind: 'canceled', watchId: 3n, revision: 2, compactRevision: 0, reason: 'PERMISSION_DENIED', detail: 'why' },
   ];
   expect(outputs.flatMap((output) => decoded(encoder().encode(output)))).toMatchObject([
     { header: { revision: 2n }, watchId: 3n, created: true, canceled: false },
@@ -80,6 +80,10 @@ it('WatchEncoder encodes created, rejected, progress and canceled responses as e
     { cancelReason: 'rpc error: code = InvalidArgument desc = etcdserver: user name is empty' },
     { watchId: -1n, created: false, canceled: false, events: [] },
     { watchId: 3n, canceled: true, compactRevision: 5n },
-    { canceled: true, cancelReason: 'rpc error: code = PermissionDenied desc = etcdserver: permission denied' },
+    {
+      canceled: true,
+      cancelReason: 'rpc error: code = PermissionDenied desc = etcdserver: permission denied',
+      cancelDetail: 'why',
+    },
   ]);
 });
