@@ -71,6 +71,8 @@ export interface DecodedWatchResponse {
   /** If positive, the watcher was canceled by a compaction, and this is the oldest available revision. */
   readonly compactRevision: Revision;
   readonly cancelReason: string;
+  /** The user and the keys of a denial. etcd and older members send none. */
+  readonly cancelDetail: string | undefined;
   /** True if the watcher's next response continues these events. */
   readonly fragment: boolean;
   readonly events: readonly WatchEvent[];
@@ -84,6 +86,7 @@ export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): D
   let canceled = false;
   let compactRevision = 0;
   let cancelReason = '';
+  let cancelDetail: string | undefined;
   let fragment = false;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
@@ -106,6 +109,9 @@ export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): D
       case 50:
         cancelReason = reader.text();
         break;
+      case 8002:
+        cancelDetail = reader.text();
+        break;
       case 56:
         fragment = reader.boolean();
         break;
@@ -123,6 +129,7 @@ export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): D
     canceled,
     compactRevision: compactRevision as Revision,
     cancelReason,
+    cancelDetail,
     fragment,
     events,
   };

@@ -42,6 +42,7 @@ export class FakeCluster implements Transport {
   readonly sessions = new Map<bigint, FakeSession>();
   revision = 1;
   term = 1;
+  clusterId = 0n;
   leader: string;
   windowReplies = 1_024;
   requestsInFlight = 4_096;
@@ -268,6 +269,7 @@ export class FakeStream implements Stream {
       $case: 'welcome',
       value: {
         protocolVersion: 1,
+        clusterId: cluster.clusterId,
         sessionId: this.#sessionId,
         leadership: this.#member.leadership(),
         sessionTtlMs: BigInt(cluster.sessionTtlMs),

@@ -236,7 +236,7 @@ export class WatchStream {
     }
   }
 
-  #onCanceled(feed: WatchFeed, { watchId, compactRevision, cancelReason }: DecodedWatchResponse): void {
+  #onCanceled(feed: WatchFeed, { watchId, compactRevision, cancelReason, cancelDetail }: DecodedWatchResponse): void {
     this.#byId.delete(watchId);
     this.#fragments.delete(watchId);
     this.#feeds.set(feed, undefined);
@@ -251,7 +251,11 @@ export class WatchStream {
     if (fault !== undefined) warnOfRefusal(this.#options, 'watch', { code: fault.code, detail });
     if (fault === undefined || fault.retryable) return this.#retryLater(feed);
     feed.fail(
-      new QuorateError(fault.code, { detail: cancelReason, member: this.#stream?.member, outcome: 'notApplied' }),
+      new QuorateError(fault.code, {
+        detail: cancelDetail ?? cancelReason,
+        member: this.#stream?.member,
+        outcome: 'notApplied',
+      }),
     );
   }
 

@@ -108,7 +108,7 @@ class KeyWatch {
       this.#begin();
       hasRoom = this.#sendCompacted(compactRevision);
       this.#watch(compactRevision);
-    } else if (canceled) this.#end(statusFromCancelReason(cancelReason));
+    } else if (canceled) this.#end({ ...statusFromCancelReason(cancelReason), quorateDetail: response.cancelDetail });
     else if (created) {
       if (this.#exchange.response.headersSent) return;
       this.#begin();
@@ -179,7 +179,9 @@ class KeyWatch {
     this.#stream.cancel();
     if (!this.#exchange.response.headersSent) replyWithFailure(this.#exchange, status);
     else {
-      if (status.name !== 'OK' && status.name !== 'CANCELLED') this.#send('failed', { message: status.text });
+      const isDenial = status.name === 'PERMISSION_DENIED';
+      if (status.name !== 'OK' && status.name !== 'CANCELLED')
+        this.#send('failed', { message: status.text, ...(isDenial && { detail: status.quorateDetail }) });
       this.#exchange.response.end();
     }
   }

@@ -608,7 +608,7 @@ describe('the REST API with authentication enabled', () => {
       const refused = await member.http(path, { headers: { authorization: token } });
       expect([refused.status, refused.body, refused.headers['quorate-code']]).toEqual([
         403,
-        expect.stringMatching(/^etcdserver: permission denied/),
+        expect.stringMatching(/^etcdserver: permission denied: the user "bob"/),
         'PERMISSION_DENIED',
       ]);
     },

@@ -184,6 +184,17 @@ describe("SessionCaller (the SDK's exactly-once request stream)", () => {
     expect(setup.cluster.member('a:1').frames.map(({ settled }) => settled)).toEqual([0n, 1n, 2n]);
   });
 
+  it('reports the leader of a restored cluster, whose term is lower', async () => {
+    const { cluster, clock, events } = await Setup.open();
+    cluster.term = 30_000_000;
+    cluster.elect('a:1');
+    await clock.advance(20);
+    Object.assign(cluster, { term: 2, clusterId: 7n });
+    cluster.member('a:1').cut();
+    await clock.advance(1_000);
+    expect(events.findLast(({ kind }) => kind === 'leaderChanged')).toMatchObject({ term: 2 });
+  });
+
   it('connects to the leader, and moves to the new leader after an election', async () => {
     const setup = new Setup();
     setup.cluster.leader = 'c:1';

@@ -241,8 +241,8 @@ describe('the watch stream', () => {
   it('rejects on a non-retryable error', async () => {
     const refused = new Setup();
     const cancelReason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
-    refused.deliver({ created: true, canceled: true, cancelReason });
-    await expect(refused.next()).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+    refused.deliver({ created: true, canceled: true, cancelReason, cancelDetail: 'the user' });
+    await expect(refused.next()).rejects.toMatchObject({ code: 'PERMISSION_DENIED', detail: 'the user' });
     const unknown = new Setup();
     unknown.members.last.end({ name: 'UNIMPLEMENTED', text: 'x', wasSent: true });
     await expect(unknown.next()).rejects.toMatchObject({ code: 'UNIMPLEMENTED' });

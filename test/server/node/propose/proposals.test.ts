@@ -43,7 +43,12 @@ const EVENTS: readonly (readonly [string, ProposalEvent, Readonly<Record<PlaceKi
   [
     'its entry is applied',
     ({ proposals, proposal }) => proposals.entryApplied(TERM, proposal.seq, APPLIED),
-    { waiting: [{ term: TERM }], forwarded: [{ term: TERM }], placed: [{ term: TERM }] },
+    { waiting: [], forwarded: [{ term: TERM }], placed: [{ term: TERM }] },
+  ],
+  [
+    'an entry from before a restore has its ID',
+    ({ proposals, proposal }) => proposals.entryApplied(TERM - 1, proposal.seq, APPLIED),
+    { waiting: [], forwarded: [], placed: [] },
   ],
   [
     'another entry of its term is applied',
@@ -203,7 +208,7 @@ describe('the queue of pending proposals', () => {
     const proposals = new Proposals();
     const waiter = new Waiter();
     const data = Buffer.from('d');
-    for (let i = 0; i < LIMITS.proposalsMax; i += 1) proposals.add(data, 1000, waiter);
+    for (let i = 0; i < LIMITS.proposalsMax; i += 1) proposals.placed(proposals.add(data, 1000, waiter), 1, i + 1);
     expect(codeOf(() => proposals.add(data, 1000, waiter))).toBe('TOO_MANY_REQUESTS');
     expect(proposals.size).toBe(LIMITS.proposalsMax);
     expect(proposals.nextSeq()).toBe(LIMITS.proposalsMax + 1);
