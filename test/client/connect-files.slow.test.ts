@@ -1,16 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { AuthenticateRequest } from '@quorate/proto/etcd/auth.js';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Transport } from '../../client/index.js';
-
-function fileWith(content: Buffer | string): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, 'file'), content);
-  return join(folder, 'file');
-}
+import { fileWith } from './auth-fixture.js';
 
 it.each([
   ['a byte order mark', Buffer.from('\ufeffsecret\n')],

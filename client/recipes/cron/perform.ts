@@ -4,8 +4,9 @@ import { slotText } from '#common/recipes/schedule-keys.js';
 import { canceled } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError, textOf } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
+import { retryCleanup } from '../runtime/cleanup.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import { underLease, underSharedLease } from '../runtime/under-lease.js';
+import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
 import { afterAbort } from '../runtime/stopping.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
@@ -45,8 +46,9 @@ export async function perform(args: RunArgs): Promise<void> {
   const pending = [...attempts];
   const work = async (use: LeaseUse, late: AbortSignal): Promise<void> => {
     let isClean = false;
+    let isTaken = false;
     try {
-      const isTaken = await underLease(use.lease, late, (either) => claim.take(pending, use.lease, either));
+      isTaken = await underLease(use.lease, late, (either) => claim.take(pending, use.lease, either));
       onDecided(isTaken ? claim.id : undefined);
       let mayContinue = true;
       for (let next = pending[0]; isTaken && mayContinue && next !== undefined; next = pending[0]) {
@@ -55,10 +57,17 @@ export async function perform(args: RunArgs): Promise<void> {
       }
       isClean = mayContinue;
     } catch (error) {
+      const returnLater = (): void => {
+        if (isTaken) void retryCleanup(deps, use.lease, () => claim.returnRuns(pending, use.lease.signal));
+      };
       if (signal.aborted) {
-        await withGrace(deps, signal, (either) => claim.returnRuns(pending, either));
-        return;
+        return await withGrace(deps, signal, (either) => claim.returnRuns(pending, either)).catch((cause: unknown) => {
+          returnLater();
+          throw cause;
+        });
       }
+      // After a loss, this claim continues on a new lease.
+      if (!isLoss(error) && !isQuorateError(error, 'LEASE_NOT_FOUND')) returnLater();
       // The lease ended in the cluster before the client noticed. LEASE_LOST causes a retry with a new lease.
       throw isQuorateError(error, 'LEASE_NOT_FOUND') ? new QuorateError('LEASE_LOST', { cause: error }) : error;
     } finally {
@@ -104,6 +113,10 @@ async function performOne(
     isRecorded = true;
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(args, attempt, 'could not record the result', error);
+    const { lease } = use;
+    void retryCleanup(deps, lease, () =>
+      claim.settle(attempt, end, { keep: policy.keep, unstarted: later }, lease.signal),
+    );
   }
   if (typeof grant !== 'string') await grant.leave(deps.timeoutMs).catch(() => undefined);
   return isRecorded && unstarted.length === 0;

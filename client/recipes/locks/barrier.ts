@@ -11,12 +11,13 @@ import type { Revision } from '../../core/ids.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
-import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
+import { cleanUp } from '../runtime/cleanup.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { randomId } from '../../lib/random.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
-import { commitWithRetries, isUnavailableOrBusy } from '../runtime/retry.js';
+import { commitWithRetries, isUnavailableOrBusy, type RetryOptions } from '../runtime/retry.js';
 import { type RecipeDeps, untilRange } from '../runtime/range-mirror.js';
 import { checkStringName } from '../runtime/arguments.js';
 
@@ -106,16 +107,24 @@ export class Barrier {
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
     const own = `${this.#members}${randomId(this.#deps.random, 2)}`;
     return underSharedLease(this.#deps, { ttl, timeout, signal, takesOverKeys: true }, async (use, deadlineAt) => {
+      let mayExist = false;
+      const retryIf = (error: QuorateError): boolean => {
+        mayExist ||= error.outcome !== 'notApplied';
+        return isUnavailable(error);
+      };
       try {
         const readyRevision = await underLease(use.lease, signal, async (either) => {
           const { clock } = this.#deps;
           const left = timeLeft(clock, { timeout: deadlineAt - clock.now(), signal: either });
-          await this.#register(own, use, left);
+          await this.#register(own, use, () => ({ ...left(), retryIf }));
+          mayExist = true;
           return this.#awaitGroup(own, count, left);
         });
         return new Presence(this.#deps, (leaving) => this.#leave(own, use, readyRevision, leaving));
       } catch (error) {
         if (isLoss(error)) use.end(false);
+        // A user without the permission has no key, and its deletion would be denied and retried forever.
+        else if (!mayExist && isQuorateError(error, 'PERMISSION_DENIED')) use.end(true);
         else void this.#withdraw(own, use);
         throw error;
       }
@@ -123,17 +132,12 @@ export class Barrier {
   }
 
   /** Deletes the participant's key, retrying through an outage, because others may keep the shared lease alive. */
-  async #withdraw(own: string, use: LeaseUse): Promise<void> {
+  #withdraw(own: string, use: LeaseUse): Promise<void> {
     const retrying = { signal: use.lease.signal, retryIf: isUnavailableOrBusy };
-    const isGone = await commitWithRetries(this.#deps, retrying, this.#deps.txn().then(del(own))).then(
-      () => true,
-      () => false,
-    );
-    // If the key may still exist, stop reusing its lease, so that the key is deleted when the lease ends.
-    use.end(isGone);
+    return cleanUp(this.#deps, use, () => commitWithRetries(this.#deps, retrying, this.#deps.txn().then(del(own))));
   }
 
-  async #register(own: string, use: LeaseUse, left: TimeLeft): Promise<void> {
+  async #register(own: string, use: LeaseUse, left: () => RetryOptions): Promise<void> {
     const present = put(own, '', { lease: use.lease });
     const begun = this.#deps.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
     const again = this.#deps

@@ -44,22 +44,19 @@ export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadli
     return this.#response.finally(onAbort(signal, () => this.#canceling.abort(signal?.reason)));
   }
 
-  /** Removes the request from the cluster, through an outage of any length. Resolves with false if that fails. */
-  async withdraw(): Promise<boolean> {
+  /** Removes the request from the cluster, through an outage of any length. Idempotent. Rejects if that is refused. */
+  async withdraw(): Promise<void> {
     this.#canceling.abort('withdrawn');
     try {
       await this.#response;
     } catch (error) {
-      if (isQuorateError(error) && error.outcome === 'notApplied') return true;
+      if (isQuorateError(error) && error.outcome === 'notApplied') return;
     }
     // A withdrawal that an outage has held up must not delay a later `close`, after which the lease ends anyway.
     const { stopSignal } = this.#deps.tasks;
     const signal = stopSignal.aborted ? undefined : stopSignal;
-    return withRetries(this.#deps, { signal, retryIf: isUnavailableOrBusy }, (options) =>
+    await withRetries(this.#deps, { signal, retryIf: isUnavailableOrBusy }, (options) =>
       this.#deps.caller.call(grantRelease(this.attempt.id, ''), options),
-    ).then(
-      () => true,
-      () => false,
     );
   }
 }

@@ -3,6 +3,7 @@ import type { Lease } from '../../api/lease.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { grantRelease } from '../../wire/grant-wire.js';
+import { cleanUp } from '../runtime/cleanup.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
 import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.js';
@@ -56,15 +57,9 @@ export function release(
 }
 
 /**
- * Releases an abandoned acquire request, and never rejects. If the release fails, no further lock may use the request's
- * lease, which is revoked once its current locks are released. Waiting for the lease to expire is not enough, because
- * other locks of this client may keep it alive forever. A session applies writes in order, so the acquire request
- * cannot be applied after this release.
+ * Releases an abandoned acquire request through `cleanUp`, and never rejects. A session applies writes in order, so the
+ * acquire request cannot be applied after this release.
  */
-export async function releaseAbandoned(deps: ReleaseDeps, attempt: string, use: LeaseUse): Promise<void> {
-  const isGone = await release(deps, attempt, use).then(
-    () => true,
-    () => false,
-  );
-  use.end(isGone);
+export function releaseAbandoned(deps: ReleaseDeps, attempt: string, use: LeaseUse): Promise<void> {
+  return cleanUp(deps, use, () => release(deps, attempt, use));
 }

@@ -10,6 +10,7 @@ import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { randomLeaseId } from '../../wire/lease-wire.js';
+import { retryCleanup } from './cleanup.js';
 import { type RetryDeps, withRetries } from './retry.js';
 
 /** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
@@ -39,8 +40,8 @@ export interface TakeOptions extends LeaseKind {
 }
 
 interface EarlyRequest {
-  /** Called if `take` does not return that lease. Resolves with false if the request may remain on the lease. */
-  withdraw(): Promise<boolean>;
+  /** Called if `take` does not return that lease. Idempotent. Rejects if the request may remain on the lease. */
+  withdraw(): Promise<void>;
 }
 
 interface Shared {
@@ -184,7 +185,12 @@ export class LeasePool {
 
   /** Idempotent. A failure retires the lease. */
   #withdraw(shared: Shared, early: EarlyRequest): void {
-    if (shared.early.delete(early)) void early.withdraw().then((isGone) => isGone || this.#leave(shared, 0, false));
+    if (!shared.early.delete(early)) return;
+    void early.withdraw().catch(async () => {
+      this.#leave(shared, 0, false);
+      const lease = await shared.granted.catch(() => undefined);
+      if (lease !== undefined) await retryCleanup(this.#deps, lease, () => early.withdraw());
+    });
   }
 
   /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */

@@ -27,7 +27,11 @@ class Setup {
 
   constructor(...answers: readonly Answer[]) {
     this.#answers = [...answers];
-    this.lease = { signal: new AbortController().signal, proveAlive: () => () => true } as unknown as Lease;
+    this.lease = {
+      ttlMs: 10_000,
+      signal: new AbortController().signal,
+      proveAlive: () => () => true,
+    } as unknown as Lease;
     Object.defineProperty(this.lease, 'state', { get: () => this.leaseState });
   }
 
@@ -87,6 +91,18 @@ describe('releasing a lock', () => {
     await setup.clock.advance(50 + 100);
     expect([setup.releases, setup.ends]).toEqual([3, [true]]);
   });
+
+  it.each(['PERMISSION_DENIED', 'AUTHENTICATION_FAILED', 'CORRUPT', 'SEQUENCE_SETTLED', 'UNRECOGNIZED'] as const)(
+    'is retried after %s, with a backoff of up to half the TTL',
+    async (code) => {
+      const setup = new Setup(...Array.from({ length: 10 }, () => code), true);
+      await releaseAbandoned(setup.deps, 'a', setup.use);
+      await setup.clock.advance(10_000);
+      expect(setup.releases).toBeLessThan(7);
+      await setup.clock.advance(32_000);
+      expect([setup.releases, setup.ends]).toEqual([11, [false]]);
+    },
+  );
 
   it('sends no request if the lease is already lost', async () => {
     const setup = new Setup('DEADLINE_EXCEEDED', true);
