@@ -1,8 +1,6 @@
 /** The composition root: creates the parts of a client and wires them together. */
 import { randomInt } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { decodeSavedSecret } from '#common/saved-text.js';
 import { Admin, type AdminClient } from './admin/admin.js';
 import type { AdminRpcDeps } from './admin/rpc.js';
 import { retryLoop } from './calls/retry-loop.js';
@@ -19,6 +17,7 @@ import {
   tlsOf,
   tlsWarnings,
   usesWorker,
+  type WithPasswordFile,
 } from './api/connect-options.js';
 import { leaseWarning } from './api/lease-event.js';
 import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '#common/client-name.js';
@@ -26,6 +25,7 @@ import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
 import { dropChannel, historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
+import { CredentialSource, loadCredentials } from './calls/credentials.js';
 import { DroppedCalls } from './calls/dropped-calls.js';
 import { type Connectivity, createConnectivity } from './calls/connectivity.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
@@ -90,7 +90,7 @@ export interface InProcessServer {
  */
 export async function connect(
   target?: string | readonly string[] | InProcessServer,
-  options: ConnectOptions = {},
+  options: WithPasswordFile<ConnectOptions> = {},
 ): Promise<Client> {
   if (target === undefined) {
     const { endpoints, ...settings } = readEnvironment(options);
@@ -112,7 +112,11 @@ export async function connect(
 }
 
 /** Connects while the renewer thread starts. A failure of the thread takes precedence, because no retry can fix it. */
-async function openWithRenewer(deps: SharedDeps, options: ConnectOptions, renewer: WorkerKeeper): Promise<Client> {
+async function openWithRenewer(
+  deps: SharedDeps,
+  options: WithPasswordFile<ConnectOptions>,
+  renewer: WorkerKeeper,
+): Promise<Client> {
   const failing = new AbortController();
   const opening = withLinkedSignal([options.signal, failing.signal], (signal) =>
     openClient(deps, { ...options, signal }),
@@ -128,7 +132,7 @@ async function openWithRenewer(deps: SharedDeps, options: ConnectOptions, renewe
   return opening;
 }
 
-function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
+function openClient(deps: SharedDeps, options: WithPasswordFile<ConnectOptions>): Promise<Client> {
   const { auth, signal, connectTimeout = TIMEOUT_MS } = options;
   const prepare = auth && ((): Promise<number> => logIn(deps, connectTimeout, signal));
   return connectOnce(deps, options, prepare, (opened) =>
@@ -142,7 +146,7 @@ function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> 
  */
 export async function connectOnce<Result>(
   deps: SharedDeps,
-  options: ConnectOptions,
+  options: WithPasswordFile<ConnectOptions>,
   prepare: (() => Promise<number>) | undefined,
   build: (opened: Opened) => Result,
 ): Promise<Result> {
@@ -180,7 +184,7 @@ export async function connectOnce<Result>(
  */
 export function createAdmin(
   target?: string | readonly string[] | InProcessServer,
-  options: AdminOptions = {},
+  options: WithPasswordFile<AdminOptions> = {},
 ): AdminClient {
   // The options that this tolerates are reported with those of `connect`.
   findUnknownOptions('createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
@@ -194,8 +198,10 @@ export function createAdmin(
 }
 
 /** @internal */
-export function readEnvironment({ logger = createWarningLogger() }: AdminOptions): EnvironmentSettings {
-  const settings = environmentSettings(process.env, readPasswordFile);
+export function readEnvironment({
+  logger = createWarningLogger(),
+}: WithPasswordFile<AdminOptions>): EnvironmentSettings {
+  const settings = environmentSettings(process.env);
   checkTypes({ logger });
   const warning = ignoredVariablesWarning(process.env);
   if (warning !== undefined) guardedLogger(logger).warn(warning);
@@ -206,7 +212,7 @@ export function readEnvironment({ logger = createWarningLogger() }: AdminOptions
  * @internal Creates a client for a member's web console. It sends unary calls and opens no session, so it needs no leader
  * and writes nothing to the log by itself. It does not retry a write whose outcome is unknown.
  */
-export function createSessionlessClient(target: InProcessServer, options: ConnectOptions): Client {
+export function createSessionlessClient(target: InProcessServer, options: WithPasswordFile<ConnectOptions>): Client {
   const deps = createCheckedDeps(target, options);
   return assembleClient(deps, new UnaryCaller(deps), () => true);
 }
@@ -216,14 +222,6 @@ async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {
     if (error instanceof TlsMaterialError) throw invalidArgument(error.message, { cause: error });
   });
-}
-
-function readPasswordFile(path: string): string {
-  try {
-    return decodeSavedSecret(readFileSync(path));
-  } catch (error) {
-    throw invalidArgument(`cannot read the password: ${String(error)}`, { cause: error });
-  }
 }
 
 /** @internal The state and services that all parts of a client share. */
@@ -239,7 +237,7 @@ export interface SharedDeps
 }
 
 /** @internal Builds the SharedDeps. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
-export function createCheckedDeps(target: unknown, options: ConnectOptions): SharedDeps {
+export function createCheckedDeps(target: unknown, options: WithPasswordFile<ConnectOptions>): SharedDeps {
   try {
     const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
     const inProcess = server.inProcess ?? server.door;
@@ -253,7 +251,11 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
   }
 }
 
-function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: Promise<unknown>): SharedDeps {
+function createDeps(
+  endpoints: unknown,
+  options: WithPasswordFile<ConnectOptions>,
+  memberEnded?: Promise<unknown>,
+): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth, strictOptions } = options;
   const { clock = systemClock, logger: given = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
@@ -270,8 +272,17 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport: Transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
-  const connectivity = createConnectivity({ transport, endpoints: addresses, auth, clock, random, logger });
-  const { connections, rotation } = connectivity;
+  const loaded = auth && loadCredentials(auth, logger);
+  const credentials = loaded && new CredentialSource(loaded, clock, logger);
+  const connectivity = createConnectivity({
+    transport,
+    endpoints: addresses,
+    auth: credentials,
+    clock,
+    random,
+    logger,
+  });
+  const { connections, rotation, authenticator } = connectivity;
   const tokenMonitor = new TokenMonitor(logger);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusEmitter();
@@ -288,7 +299,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   };
   const instance = options.name ?? `${hostname()} ${process.pid}`;
   const identity = { [CLIENT_NAME_HEADER]: encodeClientName(shortClientName(instance)) };
-  const renewerData = { addresses, tls, auth, proxy: options.proxy, identity };
+  const renewerData = { addresses, tls, auth: loaded, proxy: options.proxy, identity };
   return {
     ...connectivity,
     tokenMonitor,
@@ -313,7 +324,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
     dropped,
     openStreams,
     board,
-    renewer: usesWorker(options) ? new WorkerKeeper(renewerData, rotation, clock, logger) : undefined,
+    renewer: usesWorker(options) ? new WorkerKeeper(renewerData, rotation, clock, logger, authenticator) : undefined,
     onEvent(event) {
       if (event.kind === 'retry') return retryChannel.publish(event);
       logger.debug(event.kind, event);
@@ -349,7 +360,11 @@ interface Opened {
 }
 
 /** Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
-async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
+async function openCaller(
+  deps: SharedDeps,
+  options: WithPasswordFile<ConnectOptions>,
+  leftMs: number,
+): Promise<Opened> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.

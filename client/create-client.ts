@@ -1,5 +1,5 @@
 /** Creates a client at once, and opens its first connection in the background. */
-import { CONNECT_OPTIONS, type ConnectOptions } from './api/connect-options.js';
+import { CONNECT_OPTIONS, type ConnectOptions, type WithPasswordFile } from './api/connect-options.js';
 import type { CallerEvent } from './calls/caller.js';
 import { DeferredCaller } from './calls/deferred-caller.js';
 import { pause } from './calls/waiting.js';
@@ -41,7 +41,7 @@ const CREATE_CLIENT_OPTIONS: NamesOf<CreateClientOptions> = { endpoints: true, .
  * await client.cron('cleanup', { rule: '0 3 * * *', timezone: 'UTC' }, cleanUp);
  * const isReady = () => client.state === 'connected';
  */
-export function createClient(options: CreateClientOptions = {}): Client {
+export function createClient(options: WithPasswordFile<CreateClientOptions> = {}): Client {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     // The message omits a string, which could contain a password.
     throw invalid('createClient takes an object such as { endpoints }', options === null ? null : typeof options);
@@ -49,7 +49,7 @@ export function createClient(options: CreateClientOptions = {}): Client {
   findUnknownOptions('createClient', options, CREATE_CLIENT_OPTIONS, rejectAll);
   const { endpoints: given, ...own } = options;
   const { endpoints, ...environment } = given === undefined ? readEnvironment(own) : { endpoints: given };
-  const settings: ConnectOptions = { ...environment, ...own };
+  const settings: WithPasswordFile<ConnectOptions> = { ...environment, ...own };
   const deps = createCheckedDeps(endpoints, settings);
   const caller = new DeferredCaller(deps);
   deps.openStreams.hold();
@@ -58,7 +58,11 @@ export function createClient(options: CreateClientOptions = {}): Client {
 }
 
 /** Repeats the first connection until it succeeds or the client closes. Never rejects. */
-async function keepConnecting(deps: SharedDeps, options: ConnectOptions, deferred: DeferredCaller): Promise<void> {
+async function keepConnecting(
+  deps: SharedDeps,
+  options: WithPasswordFile<ConnectOptions>,
+  deferred: DeferredCaller,
+): Promise<void> {
   const { clock, closed, rotation } = deps;
   const failures = new ConnectFailures(deps, deferred);
   let member: string | undefined;
@@ -86,7 +90,7 @@ async function keepConnecting(deps: SharedDeps, options: ConnectOptions, deferre
 }
 
 /** Reads the TLS files, waits for the renewer thread, and logs in. */
-async function prepare(deps: SharedDeps, { tls, transport }: ConnectOptions): Promise<void> {
+async function prepare(deps: SharedDeps, { tls, transport }: WithPasswordFile<ConnectOptions>): Promise<void> {
   if (typeof tls === 'object' && transport === undefined) {
     await new TlsMaterial(tls, silentLogger).read().catch((cause: unknown) => {
       throw new QuorateError('TLS_FAILED', { detail: messageOf(cause), cause });

@@ -14,7 +14,7 @@ export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } fr
 export type { Member, Members } from './admin/members.js';
 export type { AdminCallOptions, AdminRpc, RpcService, UnaryRpc } from './admin/rpc.js';
 export type { ResponseHeader } from './admin/values.js';
-export type { AdminOptions, ConnectOptions } from './api/connect-options.js';
+export type { AdminOptions, ConnectOptions, WithPasswordFile } from './api/connect-options.js';
 export { Client, type ClientStats } from './client.js';
 export type {
   Entry,
@@ -73,7 +73,7 @@ export {
   type TxnResult,
 } from './api/txn.js';
 export type { Watch, WatchBatch, WatchOptions } from './api/watch.js';
-export type { Credentials } from './calls/authenticator.js';
+export type { Credentials, FileCredentials } from './calls/credentials.js';
 export { callError } from './calls/call-faults.js';
 export type { CallOptions, ClientState } from './calls/caller.js';
 export type { HistoryChange } from './calls/history.js';

@@ -75,7 +75,7 @@ export class Users {
     await this.#rpc.write(AuthDefinition, 'userDelete', strings({ name }), options);
   }
 
-  /** Sets a new password. A client that was created with the old password cannot log in again. */
+  /** Sets a new password. Running clients can log in again only if their `auth.passwordFile` has the new password. */
   async changePassword(name: string, password: string, options?: AdminCallOptions): Promise<void> {
     await this.#rpc.write(AuthDefinition, 'userChangePassword', strings({ name, password }), options);
   }

@@ -1,6 +1,6 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
 import { type Login, NO_VERIFICATION } from '#common/connection-settings.js';
-import type { Credentials } from '../calls/authenticator.js';
+import type { Credentials, FileCredentials } from '../calls/credentials.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
@@ -16,7 +16,7 @@ export interface ConnectOptions {
   readonly namespace?: Bytes;
   /** TLS settings. `true` verifies the members against the CAs that Node.js trusts. Default: TLS for `https` endpoints. */
   readonly tls?: TlsOptions | boolean;
-  /** User name and password. The client logs in again when its token expires. Default: no login. */
+  /** User name and password. The client logs in again when its token expires. See also {@link WithPasswordFile}. Default: no login. */
   readonly auth?: Credentials;
   /** URL of an HTTP CONNECT proxy, such as `http://user:password@proxy:3128`. Default: none; `http_proxy` is ignored. */
   readonly proxy?: string;
@@ -57,6 +57,12 @@ export interface ConnectOptions {
   readonly transport?: Transport;
 }
 
+/** `Options` whose `auth` may have `passwordFile` instead of `password`. */
+export type WithPasswordFile<Options> = Omit<Options, 'auth'> & {
+  /** User name, and `password` or `passwordFile`. The client logs in again when its token expires. Default: no login. */
+  readonly auth?: Credentials | FileCredentials;
+};
+
 /** Options of `createAdmin`. They mean the same as for `connect`, but an unknown option throws INVALID_ARGUMENT. */
 export type AdminOptions = Pick<
   ConnectOptions,
@@ -83,7 +89,12 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
   strictOptions: true,
   waitForOwnLocks: true,
 };
-export const AUTH_OPTIONS: NamesOf<Login> = { user: true, password: true, fallback: true };
+export const AUTH_OPTIONS: NamesOf<Login & Pick<FileCredentials, 'passwordFile'>> = {
+  user: true,
+  password: true,
+  passwordFile: true,
+  fallback: true,
+};
 
 /** Validates the options that would otherwise throw in a background callback, where the user cannot catch the error. */
 export function checkTypes({
@@ -93,7 +104,7 @@ export function checkTypes({
   signal,
   strictOptions = false,
   waitForOwnLocks = false,
-}: ConnectOptions): void {
+}: WithPasswordFile<ConnectOptions>): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);
   if (name !== undefined && typeof name !== 'string') throw invalidArgument('name must be text');
@@ -124,7 +135,7 @@ export function proxyOf(proxy: string | undefined): string | undefined {
 }
 
 /** Validates `leaseRenewer`, and returns whether a worker thread renews the leases. */
-export function usesWorker({ leaseRenewer = 'loop', transport }: ConnectOptions): boolean {
+export function usesWorker({ leaseRenewer = 'loop', transport }: WithPasswordFile<ConnectOptions>): boolean {
   if (leaseRenewer === 'loop') return false;
   if (leaseRenewer !== 'worker') {
     throw invalidArgument(`leaseRenewer must be 'loop' or 'worker', not ${String(leaseRenewer)}`);

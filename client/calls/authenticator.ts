@@ -1,5 +1,4 @@
 /** Obtains an auth token with a user name and password, and replaces the token when a member rejects it. */
-import type { Login } from '#common/connection-settings.js';
 import { createDeferred } from '#common/deferred.js';
 import { HEARTBEAT_MS } from '#common/heartbeats.js';
 import { PATIENCE_MS } from '../core/connection-policy.js';
@@ -9,17 +8,28 @@ import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Connection, Metadata } from '../transport/transport.js';
 import { classifyStatus, type Fault } from './call-faults.js';
+import type { Candidates, CredentialSource, Credentials } from './credentials.js';
 import type { ConnectionManager } from './failover/connection-manager.js';
 import type { ManagedConnection } from './failover/managed-connection.js';
 import { PatientTimer } from './failover/patient-timer.js';
 
 const ATTEMPT_MS = 3_000;
 const ATTEMPTS_MAX = 6;
+/** The minimum time between logins with a password file whose content the cluster keeps rejecting. */
+const REJECTED_PAUSE_MS = 2_000;
 
-/** The user name and password for a cluster that has authentication enabled. */
-export interface Credentials {
-  readonly user: string;
-  readonly password: string;
+/** The last login, if the cluster has rejected the password file. */
+interface Rejection {
+  /** The rejected candidates, as JSON. */
+  readonly tried: string;
+  readonly retryAt: number;
+  readonly error: QuorateError;
+}
+
+/** The result of a client's last login. */
+export interface LastLogin {
+  readonly metadata: Metadata;
+  readonly accepted: Credentials | undefined;
 }
 
 /** Supplies the auth token as gRPC metadata. */
@@ -36,10 +46,13 @@ export const noTokens: Tokens = {
 };
 
 export class Authenticator implements Tokens {
-  readonly #credentials: Credentials;
+  readonly #credentials: CredentialSource;
   readonly #connections: ConnectionManager;
   readonly #clock: Clock;
   #metadata: Metadata = {};
+  /** True once a login has succeeded or has shown that authentication is disabled. */
+  #hasStarted = false;
+  #rejection: Rejection | undefined;
   /** The client's login in progress, and those of admin calls that name an endpoint. */
   readonly #logins = new Map<string | undefined, Promise<void>>();
   /** The requests in flight. Another one on the same connection would only add a password check. */
@@ -48,7 +61,7 @@ export class Authenticator implements Tokens {
   /** The `resolve` functions of the pending `login` calls. */
   readonly #waiters = new Set<() => void>();
 
-  constructor(credentials: Credentials, connections: ConnectionManager, clock: Clock) {
+  constructor(credentials: CredentialSource, connections: ConnectionManager, clock: Clock) {
     this.#credentials = credentials;
     this.#connections = connections;
     this.#clock = clock;
@@ -56,6 +69,20 @@ export class Authenticator implements Tokens {
 
   metadata(): Metadata {
     return this.#metadata;
+  }
+
+  get lastLogin(): LastLogin {
+    return { metadata: this.#metadata, accepted: this.#credentials.accepted };
+  }
+
+  /**
+   * Continues the main thread's login in the renewer thread. The password file may have changed since that login, and a
+   * stream without a token would act as the user of the client certificate.
+   */
+  adopt({ metadata, accepted }: LastLogin): void {
+    if (!('token' in this.#metadata)) this.#metadata = metadata;
+    this.#credentials.accepted = accepted;
+    this.#hasStarted = true;
   }
 
   /** Concurrent calls share a request. */
@@ -76,17 +103,14 @@ export class Authenticator implements Tokens {
     });
   }
 
-  /** False if `user` or `password` is missing at run time, for example because of an unset environment variable. */
-  get #isComplete(): boolean {
-    const { user, password }: Partial<Credentials> = this.#credentials;
-    return typeof user === 'string' && typeof password === 'string';
-  }
-
   /**
    * Logs in, and also on further connections while no request is known to have reached a live member. A live member may
    * only be busy with password checks, and further logins would add to them.
    */
   async #obtain(preferred: ManagedConnection | undefined, endpoint: string | undefined): Promise<void> {
+    const candidates = this.#credentials.read();
+    const last = endpoint === undefined ? this.#rejection : undefined;
+    if (last?.tried === JSON.stringify(candidates) && this.#clock.now() < last.retryAt) throw last.error;
     const connections = this.#connections;
     const done = createDeferred<string | undefined>();
     const startedAt = this.#clock.now();
@@ -99,17 +123,23 @@ export class Authenticator implements Tokens {
       timer.set(this.#clock.now() + (next === undefined ? HEARTBEAT_MS : PATIENCE_MS));
       // Only `#fetch` reports errors.
       if (next !== undefined)
-        void this.#request(next, true).then((one) => typeof one === 'string' && done.resolve(one));
+        void this.#request(next, true, candidates).then((one) => typeof one === 'string' && done.resolve(one));
     });
     if (endpoint === undefined) timer.set(startedAt + PATIENCE_MS);
-    this.#fetch(preferred, endpoint).then(done.resolve, done.reject);
+    this.#fetch(preferred, endpoint, candidates).then(done.resolve, done.reject);
     const token = await done.promise.finally(() => timer.stop());
     if (token !== undefined) this.#metadata = { token };
+    this.#hasStarted = true;
+    this.#rejection = undefined;
     if (this.#logins.size === 1) for (const cancel of this.#cancels) cancel();
   }
 
   /** Logs in on `given` or at `endpoint`, and at other members if that cannot issue a token, as without a leader. */
-  async #fetch(given: ManagedConnection | undefined, endpoint: string | undefined): Promise<string | undefined> {
+  async #fetch(
+    given: ManagedConnection | undefined,
+    endpoint: string | undefined,
+    candidates: Candidates,
+  ): Promise<string | undefined> {
     const preferred = endpoint === undefined ? given : this.#connections.to(endpoint);
     const before = this.#metadata;
     const { rotation } = this.#connections;
@@ -118,7 +148,7 @@ export class Authenticator implements Tokens {
       const connection = isPreferred ? preferred : this.#connections.to(rotation.current);
       const member = connection.address;
       // The preferred member may belong to another cluster, as the `endpoint` of an admin call.
-      const result = await this.#request(connection, !isPreferred);
+      const result = await this.#request(connection, !isPreferred, candidates);
       if (typeof result === 'string') return result;
       if (endpoint === undefined && this.#metadata !== before) return undefined;
       // The caller needs the token for a call to `endpoint`, so fail at once if that member is unreachable.
@@ -128,10 +158,12 @@ export class Authenticator implements Tokens {
       if (result.shouldFailOver) rotation.failed(member, result.detail);
       // Authentication is disabled, so no token is needed.
       if (result.code === 'AUTH_NOT_ENABLED') return undefined;
-      if (!result.shouldFailOver && !this.#isComplete) {
+      if (!result.shouldFailOver && !this.#credentials.isComplete) {
         // The member reports missing credentials as a wrong password. Report the real cause instead.
         throw new QuorateError('INVALID_ARGUMENT', { detail: 'auth.user and auth.password must be strings', member });
       }
+      if (isRejected(result) && this.#hasStarted && this.#credentials.file !== undefined && endpoint === undefined)
+        throw this.#recordRejection(result, member, candidates);
       if (!result.retryable || attempt >= ATTEMPTS_MAX) {
         const detail = result.shouldFailOver ? rotation.failureSummary : result.detail;
         throw new QuorateError(result.code, { outcome: 'notApplied', detail, member });
@@ -139,30 +171,46 @@ export class Authenticator implements Tokens {
     }
   }
 
-  #request(connection: ManagedConnection, isGuarded: boolean): Promise<string | Fault> {
+  /** Returns a retryable error, so that background work waits until the password file and the cluster agree again. */
+  #recordRejection({ code }: Fault, member: string, candidates: Candidates): QuorateError {
+    const detail = `the cluster rejects the password in ${this.#credentials.file}`;
+    const error = new QuorateError(code, { detail, member, retryable: true });
+    const tried = JSON.stringify(candidates);
+    // The first retry has no pause, because the cluster's password may have changed between two candidates.
+    const isRepeated = tried === this.#rejection?.tried;
+    if (isRepeated) this.#credentials.warn('cannot log in, and keeps trying', detail);
+    this.#rejection = { tried, error, retryAt: this.#clock.now() + (isRepeated ? REJECTED_PAUSE_MS : 0) };
+    return error;
+  }
+
+  #request(connection: ManagedConnection, isGuarded: boolean, candidates: Candidates): Promise<string | Fault> {
     const request =
       this.#requests.get(connection) ??
-      this.#authenticate(isGuarded ? this.#connections.guarded(connection) : connection).finally(() =>
+      this.#authenticate(isGuarded ? this.#connections.guarded(connection) : connection, candidates).finally(() =>
         this.#requests.delete(connection),
       );
     this.#requests.set(connection, request);
     return request;
   }
 
-  #authenticate(connection: Connection, login: Login = this.#credentials): Promise<string | Fault> {
-    const { fallback } = login;
+  #authenticate(connection: Connection, [login, next, ...rest]: Candidates): Promise<string | Fault> {
     return new Promise((resolve) => {
       const body = encodeLogin(login);
       const cancel = connection.unary(AUTHENTICATE, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
         this.#cancels.delete(cancel);
-        if (status.name === 'OK' && response !== undefined) return resolve(tokenIn(response));
-        const fault = classifyStatus(status);
-        const isRejected = fault.code === 'AUTHENTICATION_FAILED' || fault.code === 'NO_PASSWORD_USER';
-        resolve(isRejected && fallback !== undefined ? this.#authenticate(connection, fallback) : fault);
+        const result = status.name === 'OK' && response !== undefined ? tokenIn(response) : classifyStatus(status);
+        if (typeof result === 'string') this.#credentials.accept(login);
+        else if (isRejected(result) && next !== undefined)
+          return resolve(this.#authenticate(connection, [next, ...rest]));
+        resolve(result);
       });
       this.#cancels.add(cancel);
     });
   }
+}
+
+function isRejected({ code }: Fault): boolean {
+  return code === 'AUTHENTICATION_FAILED' || code === 'NO_PASSWORD_USER';
 }
 
 function tokenIn(response: Uint8Array): string | Fault {

@@ -1,15 +1,16 @@
 /** Assembles the connections, the login and the cluster guard, for a client and for its renewer thread. */
 import { MemberRotation } from '../core/member-rotation.js';
 import type { Connection } from '../transport/transport.js';
-import { Authenticator, type Credentials, noTokens } from './authenticator.js';
+import { Authenticator, noTokens } from './authenticator.js';
 import type { CallerOptions } from './caller.js';
+import type { CredentialSource } from './credentials.js';
 import { ConnectionManager, type ConnectionManagerOptions } from './failover/connection-manager.js';
 import { ClusterGuard, type ClusterGuardDeps } from './guard/cluster-guard.js';
 import { GuardedConnection } from './guard/guarded-connection.js';
 import { probe } from './guard/probe.js';
 
 type Options = Pick<ConnectionManagerOptions, 'transport' | 'clock' | 'random'> &
-  Pick<ClusterGuardDeps, 'endpoints' | 'logger' | 'isPassive'> & { readonly auth: Credentials | undefined };
+  Pick<ClusterGuardDeps, 'endpoints' | 'logger' | 'isPassive'> & { readonly auth: CredentialSource | undefined };
 
 export interface Connectivity extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'tokens'> {
   readonly connections: ConnectionManager;

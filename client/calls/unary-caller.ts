@@ -6,7 +6,7 @@ import { backoffMs } from '../core/backoff.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { outcomeAfter } from '../core/outcome.js';
 import { deadlineAfter } from '../core/numbers.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { LOGIN_CODES, QuorateError } from '../core/quorate-error.js';
 import { RetryBudget } from '../core/retry-budget.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { CallStatus } from '../transport/transport.js';
@@ -137,7 +137,9 @@ export class UnaryCaller implements Caller {
     if (fault.end === 'notSent') call.attempts -= 1;
     call.failures += 1;
     if (fault.shouldFailOver) this.#options.rotation.failed(member, fault.detail);
-    if (fault.code === 'INVALID_AUTH_TOKEN' && this.#mayRetry(call)) return this.#retryWithNewToken(call);
+    // A password change invalidates the token of all calls at once, so a first retry does not use the budget.
+    if (fault.code === 'INVALID_AUTH_TOKEN' && (call.failures === 1 || this.#mayRetry(call)))
+      return this.#retryWithNewToken(call);
     const pauseMs = backoffMs(call.failures, this.#options.random);
     const isInTime = this.#clock.now() + pauseMs < call.deadlineAt;
     if (!fault.retryable || !isInTime || !this.#mayRetry(call)) {
@@ -158,7 +160,11 @@ export class UnaryCaller implements Caller {
     this.#options.tokens.refresh().then(
       () => this.#attempt(call),
       (error: QuorateError) => {
-        if (this.#calls.has(call)) this.#reject(call, error.code, error.detail);
+        if (!this.#calls.has(call)) return;
+        if (!error.retryable || !LOGIN_CODES.has(error.code)) return this.#reject(call, error.code, error.detail);
+        call.failures += 1;
+        const pauseMs = backoffMs(call.failures, this.#options.random);
+        call.timer = this.#clock.setTimer(() => this.#retryWithNewToken(call), pauseMs);
       },
     );
   }

@@ -7,6 +7,7 @@ import {
   type Environment,
   type Login,
   NO_DISCOVERY,
+  type Prefix,
   readVariables,
   splitLogin,
   type TlsChoice,
@@ -15,14 +16,19 @@ import {
 import { parseEndpoints } from './endpoints.js';
 import { invalidArgument } from './quorate-error.js';
 
+interface FileLogin {
+  readonly user: string;
+  readonly passwordFile: string;
+}
+
 export interface EnvironmentSettings {
   readonly endpoints: string;
   readonly tls?: TlsChoice;
-  readonly auth?: Login;
+  readonly auth?: Login | FileLogin | (Omit<Login, 'fallback'> & { readonly fallback: FileLogin });
 }
 
-/** Reads the QUORATE_* variables if they have endpoints, or else etcdctl's. `read` returns the content of a password file. */
-export function environmentSettings(environment: Environment, read: (path: string) => string): EnvironmentSettings {
+/** Reads the QUORATE_* variables if they have endpoints, or else etcdctl's. */
+export function environmentSettings(environment: Environment): EnvironmentSettings {
   const prefix = readVariables(environment, 'QUORATE').endpoints === undefined ? 'ETCDCTL' : 'QUORATE';
   const settings = readVariables(environment, prefix);
   if (Object.keys(settings).length === 0)
@@ -32,12 +38,20 @@ export function environmentSettings(environment: Environment, read: (path: strin
   const tls = chooseTls(settings, parseEndpoints(endpoints).isSecure);
   // A template such as `$NAME:$PASSWORD` leaves a colon when both variables are unset.
   if (splitLogin(user)[0] === '') return { endpoints, ...(tls && { tls }) };
-  const auth = chooseLogin(settings, prefix, read);
+  const auth = loginOf(settings, prefix);
   if (auth === undefined)
     throw invalidArgument(
       `${prefix}_USER is set without a password: set ${prefix}_PASSWORD or ${prefix}_PASSWORD_FILE`,
     );
   return { endpoints, ...(tls && { tls }), auth };
+}
+
+/** Like `chooseLogin`, but returns the path of a password file, which the client reads for each login. */
+function loginOf(settings: ConnectionSettings, prefix: Prefix): EnvironmentSettings['auth'] {
+  const { user = '', password, passwordFile } = settings;
+  const login = chooseLogin(settings, prefix, () => '');
+  if (password !== undefined || passwordFile === undefined) return login;
+  return login?.fallback === undefined ? { user, passwordFile } : { ...login, fallback: { user, passwordFile } };
 }
 
 /** Returns a warning that names the QUORATE_* variables that `environmentSettings` ignores, if there are any. */

@@ -162,7 +162,7 @@ const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'TOO_MANY_REQUESTS',
 ]);
 
-/** Error codes of a refused login. They are `retryable` only before the first connection of `createClient`. */
+/** Error codes of a refused login. They are `retryable` while `createClient` connects, or with a password file. */
 export const LOGIN_CODES: ReadonlySet<ErrorCode> = new Set([
   'AUTHENTICATION_FAILED',
   'NO_PASSWORD_USER',

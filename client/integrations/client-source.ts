@@ -1,5 +1,5 @@
 /** How the framework integrations get their client: they connect, or they use a client of the application. */
-import { CONNECT_OPTIONS, type ConnectOptions } from '../api/connect-options.js';
+import { CONNECT_OPTIONS, type ConnectOptions, type WithPasswordFile } from '../api/connect-options.js';
 import type { Client } from '../client.js';
 import { connect, type InProcessServer } from '../connect.js';
 import { invalid } from '../core/numbers.js';
@@ -29,7 +29,11 @@ export const SOURCE_OPTIONS: NamesOf<ClientSource> = {
 };
 
 /** Returns the given client, or a new one from `connect` or `createClient`. `owner` names the integration in errors. */
-export async function clientFrom(owner: string, source: ClientSource, logger: Logger): Promise<Client> {
+export async function clientFrom(
+  owner: string,
+  source: WithPasswordFile<ClientSource>,
+  logger: Logger,
+): Promise<Client> {
   const { client, ...settings } = source;
   if (client === undefined) {
     const { endpoints, connectInBackground = false, ...given } = settings;

@@ -1,10 +1,12 @@
 /** Tests authenticated clients on a cluster: changes to users and roles never fail a call that is still permitted. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Client, ConnectOptions } from '../../client/index.js';
 import { cmp, get, isQuorateError, put } from '../../client/index.js';
+import { Logins } from '../../server/member/auth/logins.js';
 import type { AuthChange } from '../../server/state/model/command.js';
 import { MEMBER } from '../../server/state/model/caller.js';
 import type { ClusterOptions } from '../server/node/node-cluster.js';
+import { fileWith } from './auth-fixture.js';
 import { SdkCluster, SLOW_TICKS } from './sdk-cluster.js';
 
 const OWN = { caller: MEMBER };
@@ -215,6 +217,21 @@ it('a client gets AUTHENTICATION_FAILED after a password change, until the old p
   await setPassword("alice's");
   await cluster.clock.advance(2_000);
   expect(await codeOf(cluster, alice.kv.put('a1', 'w'))).toBe('done');
+  await cluster.run(alice.close());
+});
+
+it('a client whose password file is outdated logs in at most every 2 s', async () => {
+  const { cluster, change } = await started();
+  await change(enable);
+  const alice = await cluster.connect({ auth: { user: 'alice', passwordFile: fileWith("alice's") } });
+  await cluster.run(alice.mutex('a lock').acquire());
+  const leader = await cluster.nodes.untilLeader();
+  await cluster.run(leader.auth.changePassword({ kind: 'setPassword', name: 'alice', password: 'new' }, OWN));
+  const logins = vi.spyOn(Logins.prototype, 'check');
+  onTestFinished(() => logins.mockRestore());
+  expect(await codeOf(cluster, alice.kv.put('a1', 'v', { timeout: 20_000 }))).toBe('DEADLINE_EXCEEDED');
+  expect(logins.mock.calls.length).toBeGreaterThan(5);
+  expect(logins.mock.calls.length).toBeLessThan(12);
   await cluster.run(alice.close());
 });
 

@@ -3,7 +3,7 @@
  * different feature levels, a heap limit, a slow disk, faults of single messages, or direct calls of a member's
  * services. All other SDK tests on virtual time use fixture.ts.
  */
-import { type Client, type ConnectOptions, connect } from '../../client/index.js';
+import { type Client, type ConnectOptions, connect, type WithPasswordFile } from '../../client/index.js';
 import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { silentLogger } from '../../server/lib/logger.js';
@@ -80,7 +80,7 @@ export class SdkCluster {
     this.nodes.crash(id);
   }
 
-  connect(options: ConnectOptions = {}, addresses = this.addresses): Promise<Client> {
+  connect(options: WithPasswordFile<ConnectOptions> = {}, addresses = this.addresses): Promise<Client> {
     const random = withSeededIds(options.random ?? seededRandom(this.#seed * 77 + 5));
     return this.run(
       connect(addresses, { clock: this.clock, transport: this.network, logger: silentLogger, ...options, random }),

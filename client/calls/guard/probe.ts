@@ -3,8 +3,9 @@ import { AUTHENTICATE, encodeLogin } from '../../wire/auth-wire.js';
 import { clusterIdOfResponse } from '../../wire/cluster-id.js';
 import type { Sighting } from '../../core/cluster-rule.js';
 import type { CallStatus, Connection, UnaryOptions } from '../../transport/transport.js';
-import type { Credentials, Tokens } from '../authenticator.js';
+import type { Tokens } from '../authenticator.js';
 import { classifyStatus } from '../call-faults.js';
+import type { CredentialSource } from '../credentials.js';
 
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const AUTH_STATUS = '/etcdserverpb.Auth/AuthStatus';
@@ -20,7 +21,7 @@ const LEADERLESS_PROBE_MS = 500;
 
 export interface ProbeDeps {
   readonly tokens: Tokens;
-  readonly auth: Credentials | undefined;
+  readonly auth: CredentialSource | undefined;
 }
 
 /** Undefined if no member responds. A member or proxy that rejects the probe counts as having a leader. */
@@ -52,7 +53,12 @@ async function requestId(
   if (typeof result !== 'bigint' && ['INVALID_AUTH_TOKEN', 'PERMISSION_DENIED'].includes(classifyStatus(result).code)) {
     // A token is valid in only one cluster. Quorate serves AuthStatus without a token, but etcd 3.4 lacks that call.
     if (result.quorateCode !== undefined) result = await call(AUTH_STATUS, EMPTY);
-    else if (auth !== undefined) result = await call(AUTHENTICATE, encodeLogin(auth));
+    else {
+      for (const login of auth?.read() ?? []) {
+        result = await call(AUTHENTICATE, encodeLogin(login));
+        if (typeof result === 'bigint' || classifyStatus(result).code !== 'AUTHENTICATION_FAILED') break;
+      }
+    }
   }
   return result;
 }

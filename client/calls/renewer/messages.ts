@@ -1,5 +1,6 @@
 /** The messages between the main thread and the renewer thread. */
-import type { Credentials } from '../authenticator.js';
+import type { LastLogin } from '../authenticator.js';
+import type { LoadedCredentials } from '../credentials.js';
 import type { GrantedLease } from '../stream/kept-lease.js';
 import type { TlsOptions } from '../../transport/tls-credentials.js';
 
@@ -8,13 +9,18 @@ export interface RenewerData {
   readonly memory: SharedArrayBuffer;
   readonly addresses: readonly string[];
   readonly tls: TlsOptions | undefined;
-  readonly auth: Credentials | undefined;
+  readonly auth: LoadedCredentials | undefined;
   readonly proxy: string | undefined;
   readonly identity: Readonly<Record<string, string>>;
 }
 
 export type ToRenewer =
-  | { readonly kind: 'keep'; readonly slot: number; readonly granted: GrantedLease }
+  | {
+      readonly kind: 'keep';
+      readonly slot: number;
+      readonly granted: GrantedLease;
+      readonly login: LastLogin | undefined;
+    }
   | { readonly kind: 'release' | 'verify'; readonly slot: number }
   /** The client's cluster. The thread skips the members of any other. */
   | { readonly kind: 'cluster'; readonly clusterId: bigint }

@@ -4,6 +4,7 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { createConnectivity } from '../connectivity.js';
+import { CredentialSource } from '../credentials.js';
 import type { KeptLease } from '../stream/kept-lease.js';
 import { LeaseKeeper } from '../stream/lease-keeper.js';
 import { silentLogger } from '../../lib/logger.js';
@@ -14,10 +15,11 @@ import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 
 const { memory, addresses, tls, auth, proxy, identity } = workerData as RenewerData;
 const table = new LeaseTable(memory);
+const logger = { warn: (text: string): void => post({ kind: 'warning', text }) };
 const connectivity = createConnectivity({
   transport: new GrpcTransport(tls, proxy),
   endpoints: addresses,
-  auth,
+  auth: auth && new CredentialSource(auth, sharedClock, logger),
   clock: sharedClock,
   random: systemRandom,
   logger: silentLogger,
@@ -28,7 +30,7 @@ connectivity.rotation.memberCount = Infinity;
 const keeper = new LeaseKeeper({
   ...connectivity,
   identity,
-  logger: { warn: (text) => post({ kind: 'warning', text }) },
+  logger,
   clock: sharedClock,
   random: systemRandom,
   mayRenew: ({ ttlMs }) => sharedClock.now() - table.tickedAt < ttlMs / 2,
@@ -37,7 +39,8 @@ const leases = new Map<number, KeptLease>();
 
 const post = (message: FromRenewer): void => parentPort?.postMessage(message);
 
-function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>): void {
+function keep({ slot, granted, login }: Extract<ToRenewer, { readonly kind: 'keep' }>): void {
+  if (login !== undefined) connectivity.authenticator?.adopt(login);
   const lease: KeptLease = keeper.keep(granted, {
     onRenewed(marginMs, sent) {
       table.write(slot, { sent, ttlMs: lease.ttlMs });

@@ -9,6 +9,7 @@ import type { LeaseId } from '../../core/ids.js';
 import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import type { Authenticator } from '../authenticator.js';
 import { withTimeout } from '../waiting.js';
 import type { GrantedLease, HeldLease, LeaseEvents } from '../stream/kept-lease.js';
 import type { Keeper } from '../stream/lease-keeper.js';
@@ -106,6 +107,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   #clusterId: bigint | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #authenticator: Authenticator | undefined;
   readonly #table = new LeaseTable();
   readonly #leases = new Map<number, WorkerLease>();
   /** The slots of the shared lease table that are new, or to which the renewer thread has confirmed its last write. */
@@ -121,11 +123,13 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     rotation: Pick<MemberRotation, 'fallbackMember'>,
     clock: Clock,
     logger: Logger,
+    authenticator?: Authenticator,
   ) {
     this.#data = data;
     this.#rotation = rotation;
     this.#clock = clock;
     this.#logger = logger;
+    this.#authenticator = authenticator;
     this.#starting.promise.catch(() => undefined);
     this.#worker = this.#start();
   }
@@ -156,7 +160,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
       },
     });
     this.#leases.set(slot, lease);
-    this.#post({ kind: 'keep', slot, granted });
+    this.#post({ kind: 'keep', slot, granted, login: this.#authenticator?.lastLogin });
     this.#worker?.ref();
     return lease;
   }

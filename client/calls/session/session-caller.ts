@@ -76,6 +76,8 @@ export class SessionCaller implements Caller {
   #successor: Link | undefined;
   #drainTimer: Timer | undefined;
   #backoffTimer: Timer | undefined;
+  /** Why the last login has failed, until the session is connected again. */
+  #loginError: QuorateError | undefined;
   #isFlushDue = false;
   #isSending = false;
   #isClosed = false;
@@ -298,6 +300,7 @@ export class SessionCaller implements Caller {
     this.#streamLost();
     this.#drainTimer?.cancel();
     this.#successor = undefined;
+    this.#loginError = undefined;
     const isNew = this.#sessionId !== welcome.sessionId;
     this.#sessionId = welcome.sessionId;
     if (welcome.clusterId !== this.#clusterId) this.#leaderMove.forgetTerm();
@@ -339,6 +342,7 @@ export class SessionCaller implements Caller {
 
   /** Handles a failed token refresh. A permanent error rejects the pending calls, but not later ones. */
   #onNoToken(error: QuorateError): void {
+    this.#loginError = error;
     this.#detected?.reject(error);
     if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);
   }
@@ -473,7 +477,8 @@ export class SessionCaller implements Caller {
 
   #expire(call: PendingCall): void {
     const { rotation, load, dropped } = this.#options;
-    const detail = this.#current === undefined ? `no member could be reached: ${rotation.failureSummary}` : '';
+    const login = this.#loginError === undefined ? '' : `. The last login failed with ${this.#loginError.message}`;
+    const detail = this.#current === undefined ? `no member could be reached: ${rotation.failureSummary}${login}` : '';
     const giveUp = (): void => this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
     if (!call.isLongPoll && this.state === 'connected') load.missed(call, call.attempts > 0);
     if (this.#ledger.backlog >= SESSION_WINDOW) dropped.withFewStacks(giveUp);

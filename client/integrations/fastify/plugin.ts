@@ -1,4 +1,5 @@
 import type { FastifyBaseLogger, FastifyInstance, FastifyPluginAsync, RouteOptions } from 'fastify';
+import type { WithPasswordFile } from '../../api/connect-options.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import type { Client } from '../../client.js';
 import { invalid } from '../../core/numbers.js';
@@ -36,13 +37,13 @@ const APPLIED = Symbol('quorate applied');
  * app.get('/search', { config: { quorate: { rateLimit: { limit: 10, window: 1_000 } } } }, search);
  * ```
  */
-export const fastifyQuorate: FastifyPluginAsync<FastifyQuorateOptions> = Object.assign(register, {
+export const fastifyQuorate: FastifyPluginAsync<WithPasswordFile<FastifyQuorateOptions>> = Object.assign(register, {
   // These are the properties that `fastify-plugin` sets. The first makes the plugin apply to its parent's routes.
   [Symbol.for('skip-override')]: true,
   [Symbol.for('plugin-meta')]: { name: 'quorate', fastify: '>=5' },
 });
 
-async function register(app: FastifyInstance, options: FastifyQuorateOptions): Promise<void> {
+async function register(app: FastifyInstance, options: WithPasswordFile<FastifyQuorateOptions>): Promise<void> {
   checkOptions(DEFAULT_POLICY, 'fastifyQuorate', options, { ...SOURCE_OPTIONS, readiness: true }, rejectAll);
   const { readiness, ...source } = options;
   if (readiness !== undefined && !(typeof readiness === 'string' && readiness.startsWith('/'))) {

@@ -1,6 +1,7 @@
 import * as nest from '@nestjs/common';
 import type { DynamicModule, FactoryProvider, ModuleMetadata, OnApplicationShutdown, Type } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
+import type { WithPasswordFile } from '../../api/connect-options.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
@@ -48,7 +49,7 @@ export class QuorateModule {
    * Configures the module. Without `connectInBackground`, the startup fails with UNAVAILABLE if no member responds within
    * `connectTimeout`.
    */
-  static forRoot(options: QuorateModuleOptions = {}): DynamicModule {
+  static forRoot(options: WithPasswordFile<QuorateModuleOptions> = {}): DynamicModule {
     return QuorateModule.forRootAsync({ useFactory: () => options });
   }
 
@@ -63,7 +64,13 @@ export class QuorateModule {
    * });
    * ```
    */
-  static forRootAsync(options: QuorateModuleAsyncOptions): DynamicModule {
+  static forRootAsync(
+    options: Omit<QuorateModuleAsyncOptions, 'useFactory'> & {
+      readonly useFactory: (
+        ...providers: never[]
+      ) => WithPasswordFile<QuorateModuleOptions> | Promise<WithPasswordFile<QuorateModuleOptions>>;
+    },
+  ): DynamicModule {
     // NestJS 11 added this class, and reversed the order of the shutdown hooks.
     if (!('IntrinsicException' in nest)) {
       throw new QuorateError('UNSUPPORTED', { detail: 'QuorateModule needs NestJS 11 or later' });
@@ -86,7 +93,7 @@ export class QuorateModule {
         {
           provide: Connection,
           inject: [OPTIONS, ModulesContainer],
-          useFactory(given: QuorateModuleOptions, modules: ModulesContainer): Connection {
+          useFactory(given: WithPasswordFile<QuorateModuleOptions>, modules: ModulesContainer): Connection {
             setDistance(modules, QuorateModule, Infinity);
             setDistance(modules, QuorateJobsModule, -Infinity);
             return new Connection(given);
@@ -113,10 +120,10 @@ class Connection implements OnApplicationShutdown {
   readonly logger: Logger;
   readonly shutdownTimeoutMs: number;
   readonly runsJobs: boolean;
-  readonly #source: ClientSource;
+  readonly #source: WithPasswordFile<ClientSource>;
   #own: Client | undefined;
 
-  constructor(options: QuorateModuleOptions) {
+  constructor(options: WithPasswordFile<QuorateModuleOptions>) {
     if (typeof options !== 'object' || options === null)
       throw invalid('QuorateModule needs an options object', options);
     checkOptions(DEFAULT_POLICY, 'QuorateModule', options, MODULE_OPTIONS, rejectAll);

@@ -4,7 +4,6 @@ import { pause } from '../../calls/waiting.js';
 import { optionalPauseMs } from '../../core/backoff.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
 import { type Logger, warnEveryMinute } from '../../lib/logger.js';
-import type { LeaseUse } from './lease-pool.js';
 import type { RetryDeps } from './retry.js';
 
 export interface CleanupDeps extends RetryDeps {
@@ -15,7 +14,11 @@ export interface CleanupDeps extends RetryDeps {
  * Calls the idempotent `remove`, and ends `use`. Never rejects. A failure retires the lease, which is revoked when its
  * last user ends. Until then, `remove` is retried in the background.
  */
-export async function cleanUp(deps: CleanupDeps, use: LeaseUse, remove: () => Promise<unknown>): Promise<void> {
+export async function cleanUp(
+  deps: CleanupDeps,
+  use: { readonly lease: Lease; end(isClean: boolean): void },
+  remove: () => Promise<unknown>,
+): Promise<void> {
   try {
     await remove();
     use.end(true);

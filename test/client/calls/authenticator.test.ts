@@ -1,6 +1,8 @@
 import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
 import { expect, it } from 'vitest';
-import { Authenticator, type Credentials } from '../../../client/calls/authenticator.js';
+import { Authenticator } from '../../../client/calls/authenticator.js';
+import { CredentialSource, type Credentials } from '../../../client/calls/credentials.js';
+import { silentLogger } from '../../../client/lib/logger.js';
 import { ConnectionManager } from '../../../client/calls/failover/connection-manager.js';
 import { MemberRotation } from '../../../client/core/member-rotation.js';
 import type { CallStatus, Connection } from '../../../client/transport/transport.js';
@@ -24,7 +26,7 @@ function authenticator(credentials: Credentials, answers: ReadonlyMap<string, re
   const [clock, random] = [new VirtualClock(), { below: () => 0 }];
   const rotation = new MemberRotation([...answers.keys()], random);
   return new Authenticator(
-    credentials,
+    new CredentialSource(credentials, clock, silentLogger),
     new ConnectionManager({ transport: { connect: connectionTo }, rotation, clock, random }),
     clock,
   );

@@ -1,8 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { environmentSettings } from '../../../client/core/environment.js';
 
-const read = (path: string): string => `what ${path} holds`;
-
 describe('client settings from environment variables', () => {
   it.each([
     [{ QUORATE_ENDPOINTS: 'a,b:1' }, { endpoints: 'a,b:1' }],
@@ -12,7 +10,11 @@ describe('client settings from environment variables', () => {
     ],
     [
       { QUORATE_ENDPOINTS: 'a', QUORATE_USER: 'u', QUORATE_PASSWORD_FILE: 'f' },
-      { endpoints: 'a', auth: { user: 'u', password: 'what f holds' } },
+      { endpoints: 'a', auth: { user: 'u', passwordFile: 'f' } },
+    ],
+    [
+      { QUORATE_ENDPOINTS: 'a', QUORATE_USER: 'u:p', QUORATE_PASSWORD_FILE: 'f' },
+      { endpoints: 'a', auth: { user: 'u', password: 'p', fallback: { user: 'u:p', passwordFile: 'f' } } },
     ],
     [
       { ETCDCTL_ENDPOINTS: 'https://a', ETCDCTL_CACERT: 'ca', ETCDCTL_CERT: 'c', ETCDCTL_KEY: 'k' },
@@ -24,7 +26,7 @@ describe('client settings from environment variables', () => {
     [{ QUORATE_ENDPOINTS: 'a', QUORATE_USER: ':' }, { endpoints: 'a' }],
     [{ QUORATE_ENDPOINTS: '', ETCDCTL_ENDPOINTS: 'b' }, { endpoints: 'b' }],
   ])('take the endpoints, credentials and TLS files from %o', (environment, settings) => {
-    expect(environmentSettings(environment, read)).toEqual(settings);
+    expect(environmentSettings(environment)).toEqual(settings);
   });
 
   it.each([
@@ -32,6 +34,6 @@ describe('client settings from environment variables', () => {
     [{}, 'no endpoint given'],
     [{ QUORATE_ENDPOINTS: 'a', QUORATE_USER: 'u' }, 'QUORATE_USER is set without a password'],
   ])('are rejected if they are incomplete or unsupported: %o', (environment, message) => {
-    expect(() => environmentSettings(environment, read)).toThrow(message);
+    expect(() => environmentSettings(environment)).toThrow(message);
   });
 });

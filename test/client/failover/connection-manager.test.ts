@@ -4,6 +4,7 @@ import { LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
 import { describe, expect, it } from 'vitest';
 import { createConnectivity } from '../../../client/calls/connectivity.js';
+import { CredentialSource } from '../../../client/calls/credentials.js';
 import { Failover } from '../../../client/calls/failover/failover.js';
 import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../client/core/ids.js';
@@ -66,7 +67,7 @@ function setUp(endpoints = ['a:1'], seed = 1) {
   const dial = (index: number) => dials.at(index) ?? expect.unreachable();
   const connect = (address: string) => dial(dials.push(new FakeConnection(address, clock.now(), network.phase)) - 1);
   const transport = { isSingleCluster: true, connect };
-  const auth = { user: 'u', password: 'p' };
+  const auth = new CredentialSource({ user: 'u', password: 'p' }, clock, silentLogger);
   const options = {
     clock,
     random,

@@ -1,0 +1,131 @@
+/** The client's user name and password, which may come from a file that changes while the client runs. */
+import { readFileSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { decodeSavedSecret } from '#common/saved-text.js';
+import { invalid } from '../core/numbers.js';
+import { invalidArgument, messageOf } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
+import { type Logger, warnEveryMinute } from '../lib/logger.js';
+
+const PASSWORD_FILE_BYTES_MAX = 65_536;
+
+/** The user name and password for a cluster that has authentication enabled. */
+export interface Credentials {
+  readonly user: string;
+  readonly password: string;
+}
+
+/** A user name with a password that can be rotated while the client runs. */
+export interface FileCredentials {
+  readonly user: string;
+  /**
+   * The path of a file with the password, which is read for each login. Line endings at its end are ignored. If the
+   * cluster rejects the password, the client tries the last one that was accepted.
+   */
+  readonly passwordFile: string;
+  readonly password?: never;
+}
+
+/** Credentials whose password file, if any, has been read once. They can be sent to the renewer thread. */
+export interface LoadedCredentials extends Credentials {
+  /** The absolute path of the regular file from which `password` came. */
+  readonly source?: string | undefined;
+  /** See `Login.fallback`. */
+  readonly fallback?: LoadedCredentials | undefined;
+}
+
+type AuthOption = (Credentials | FileCredentials) & { readonly passwordFile?: string; readonly fallback?: AuthOption };
+
+/** Reads the password file of the option `auth`, if it has one. Throws INVALID_ARGUMENT. */
+export function loadCredentials(auth: AuthOption, logger: Logger): LoadedCredentials {
+  const { user, password, passwordFile, fallback } = auth;
+  if (passwordFile !== undefined && password === undefined) return loadFile(user, passwordFile);
+  if (passwordFile !== undefined) logger.warn('auth.passwordFile is ignored, because auth.password is set');
+  // The application's own object stays in use, because its `password` may be a getter.
+  if (fallback?.passwordFile === undefined || password === undefined) return auth as Credentials;
+  try {
+    return { user, password, fallback: loadCredentials(fallback, logger) };
+  } catch (error) {
+    logger.warn(`using only the password in the user variable: ${messageOf(error)}`);
+    return { user, password };
+  }
+}
+
+function loadFile(user: string, path: string): LoadedCredentials {
+  if (typeof path !== 'string') throw invalid('auth.passwordFile must be a path', typeof path);
+  try {
+    // A pipe can be read only once.
+    return { user, password: readPassword(path), source: statSync(path).isFile() ? resolve(path) : undefined };
+  } catch (error) {
+    throw invalidArgument(`cannot read the password: ${path}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+function readPassword(path: string): string {
+  const { size } = statSync(path);
+  if (size > PASSWORD_FILE_BYTES_MAX)
+    throw new Error(`the file has ${size} bytes, and the limit is ${PASSWORD_FILE_BYTES_MAX}`);
+  return decodeSavedSecret(readFileSync(path));
+}
+
+/** Supplies the credentials for each login. */
+export class CredentialSource {
+  readonly #loaded: LoadedCredentials;
+  readonly #clock: Clock;
+  readonly #logger: Pick<Logger, 'warn'>;
+  /** The credentials of the last successful login. They bridge the time in which only the file has a new password. */
+  accepted: Credentials | undefined;
+
+  constructor(loaded: LoadedCredentials, clock: Clock, logger: Pick<Logger, 'warn'>) {
+    this.#loaded = loaded;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** The password file, if the password can change. */
+  get file(): string | undefined {
+    return this.#loaded.source ?? this.#loaded.fallback?.source;
+  }
+
+  /** False if `user` or `password` is missing at run time, for example because of an unset environment variable. */
+  get isComplete(): boolean {
+    const { user, password }: Partial<Credentials> = this.#loaded;
+    return typeof user === 'string' && typeof password === 'string';
+  }
+
+  /** Reads the password file, and returns the credentials to try, in order. */
+  read(): Candidates {
+    const { fallback } = this.#loaded;
+    const current: Candidates = [this.#reread(this.#loaded), ...(fallback ? [this.#reread(fallback)] : [])];
+    const { accepted } = this;
+    if (this.file === undefined || accepted === undefined) return current;
+    const isListed = current.some(({ user, password }) => user === accepted.user && password === accepted.password);
+    return isListed ? current : [...current, accepted];
+  }
+
+  /** Records a successful login with one of the results of `read`. */
+  accept(credentials: Credentials): void {
+    if (credentials === this.accepted)
+      this.warn('logged in with the previous password, because the cluster rejects the password file', this.file);
+    this.accepted = credentials;
+  }
+
+  /** Logs `message` at most once a minute. */
+  warn(message: string, detail: string | undefined): void {
+    warnEveryMinute(this.#logger, this.#clock.now(), message, detail);
+  }
+
+  #reread({ user, password, source }: LoadedCredentials): Credentials {
+    try {
+      return { user, password: source === undefined ? password : readPassword(source) };
+    } catch (error) {
+      this.warn(
+        'cannot read the password file, so the previous password stays in use',
+        `${source}: ${messageOf(error)}`,
+      );
+      return { user, password: this.accepted?.password ?? password };
+    }
+  }
+}
+
+export type Candidates = readonly [Credentials, ...Credentials[]];
