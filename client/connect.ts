@@ -25,7 +25,7 @@ import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
 import { dropChannel, historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
-import { CredentialSource, loadCredentials } from './calls/credentials.js';
+import { CredentialSource } from './calls/credentials.js';
 import { DroppedCalls } from './calls/dropped-calls.js';
 import { type Connectivity, createConnectivity } from './calls/connectivity.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
@@ -55,6 +55,8 @@ import { Admission } from './recipes/runtime/admission.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import type { Transport } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
+import { loadCredentials } from './load-credentials.js';
+import { readPassword } from './transport/password-file.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import { namespaceFrom } from './wire/key-range.js';
 import { WorkerKeeper } from './calls/renewer/worker-keeper.js';
@@ -273,7 +275,7 @@ function createDeps(
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport: Transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
   const loaded = auth && loadCredentials(auth, logger);
-  const credentials = loaded && new CredentialSource(loaded, clock, logger);
+  const credentials = loaded && new CredentialSource(loaded, readPassword, clock, logger);
   const connectivity = createConnectivity({
     transport,
     endpoints: addresses,
@@ -302,6 +304,7 @@ function createDeps(
   const renewerData = { addresses, tls, auth: loaded, proxy: options.proxy, identity };
   return {
     ...connectivity,
+    usesTls: tls !== undefined,
     tokenMonitor,
     closed: closing.signal,
     requests,

@@ -77,7 +77,14 @@ export class Users {
 
   /** Sets a new password. Running clients can log in again only if their `auth.passwordFile` has the new password. */
   async changePassword(name: string, password: string, options?: AdminCallOptions): Promise<void> {
-    await this.#rpc.write(AuthDefinition, 'userChangePassword', strings({ name, password }), options);
+    const { response } = await this.#rpc.write(
+      AuthDefinition,
+      'userChangePassword',
+      strings({ name, password }),
+      options,
+    );
+    if (response.noPassword === true)
+      this.#rpc.policy.logger.warn(`the user ${JSON.stringify(name)} was added without a password, and still has none`);
   }
 
   /** Grants a role to a user. Throws ROLE_NOT_FOUND. */

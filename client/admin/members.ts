@@ -21,10 +21,12 @@ export interface Member {
 /** Cluster membership. Member lists are sorted by name, with unstarted members last. */
 export class Members {
   readonly #rpc: AdminRpc;
+  readonly #usesTls: boolean;
 
   /** @internal Use `admin.members`. */
-  constructor(rpc: AdminRpc) {
+  constructor(rpc: AdminRpc, usesTls = false) {
     this.#rpc = rpc;
+    this.#usesTls = usesTls;
   }
 
   /** Lists the members. The default `consistency`, `serializable`, needs no leader but may be stale. */
@@ -92,7 +94,10 @@ export class Members {
     if (response.leader === 0n) throw new QuorateError('NO_LEADER', { member: endpoint });
     if (response.leader === targetID) return false;
     const leader = (await this.list(options)).find((member) => member.id === formatId(response.leader));
-    const address = leader?.clientUrls.map(addressOf).find((found) => found !== undefined) ?? endpoint;
+    const urls = leader?.clientUrls ?? [];
+    // While TLS is being enabled, a member advertises both schemes.
+    const matching = urls.filter((url) => /^https:/i.test(url) === this.#usesTls);
+    const address = [...matching, ...urls].map(addressOf).find((found) => found !== undefined) ?? endpoint;
     await this.#rpc.write(await maintenanceService(), 'moveLeader', { targetID }, { ...options, endpoint: address });
     return true;
   }

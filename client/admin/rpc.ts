@@ -50,6 +50,7 @@ export interface AdminRpcDeps
   extends OptionPolicy,
     Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
   readonly connections: ConnectionManager;
+  readonly usesTls?: boolean;
   /** Undefined for a client without credentials. */
   readonly authenticator: Authenticator | undefined;
   /** Aborted when the client is closed. */

@@ -1,13 +1,7 @@
 /** The client's user name and password, which may come from a file that changes while the client runs. */
-import { readFileSync, statSync } from 'node:fs';
-import { resolve } from 'node:path';
-import { decodeSavedSecret } from '#common/saved-text.js';
-import { invalid } from '../core/numbers.js';
-import { invalidArgument, messageOf } from '../core/quorate-error.js';
+import { messageOf } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { type Logger, warnEveryMinute } from '../lib/logger.js';
-
-const PASSWORD_FILE_BYTES_MAX = 65_536;
 
 /** The user name and password for a cluster that has authentication enabled. */
 export interface Credentials {
@@ -34,50 +28,23 @@ export interface LoadedCredentials extends Credentials {
   readonly fallback?: LoadedCredentials | undefined;
 }
 
-type AuthOption = (Credentials | FileCredentials) & { readonly passwordFile?: string; readonly fallback?: AuthOption };
-
-/** Reads the password file of the option `auth`, if it has one. Throws INVALID_ARGUMENT. */
-export function loadCredentials(auth: AuthOption, logger: Logger): LoadedCredentials {
-  const { user, password, passwordFile, fallback } = auth;
-  if (passwordFile !== undefined && password === undefined) return loadFile(user, passwordFile);
-  if (passwordFile !== undefined) logger.warn('auth.passwordFile is ignored, because auth.password is set');
-  // The application's own object stays in use, because its `password` may be a getter.
-  if (fallback?.passwordFile === undefined || password === undefined) return auth as Credentials;
-  try {
-    return { user, password, fallback: loadCredentials(fallback, logger) };
-  } catch (error) {
-    logger.warn(`using only the password in the user variable: ${messageOf(error)}`);
-    return { user, password };
-  }
-}
-
-function loadFile(user: string, path: string): LoadedCredentials {
-  if (typeof path !== 'string') throw invalid('auth.passwordFile must be a path', typeof path);
-  try {
-    // A pipe can be read only once.
-    return { user, password: readPassword(path), source: statSync(path).isFile() ? resolve(path) : undefined };
-  } catch (error) {
-    throw invalidArgument(`cannot read the password: ${path}: ${messageOf(error)}`, { cause: error });
-  }
-}
-
-function readPassword(path: string): string {
-  const { size } = statSync(path);
-  if (size > PASSWORD_FILE_BYTES_MAX)
-    throw new Error(`the file has ${size} bytes, and the limit is ${PASSWORD_FILE_BYTES_MAX}`);
-  return decodeSavedSecret(readFileSync(path));
-}
-
 /** Supplies the credentials for each login. */
 export class CredentialSource {
   readonly #loaded: LoadedCredentials;
+  readonly #readFile: (path: string) => string;
   readonly #clock: Clock;
   readonly #logger: Pick<Logger, 'warn'>;
   /** The credentials of the last successful login. They bridge the time in which only the file has a new password. */
   accepted: Credentials | undefined;
 
-  constructor(loaded: LoadedCredentials, clock: Clock, logger: Pick<Logger, 'warn'>) {
+  constructor(
+    loaded: LoadedCredentials,
+    readFile: (path: string) => string,
+    clock: Clock,
+    logger: Pick<Logger, 'warn'>,
+  ) {
     this.#loaded = loaded;
+    this.#readFile = readFile;
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -117,7 +84,7 @@ export class CredentialSource {
 
   #reread({ user, password, source }: LoadedCredentials): Credentials {
     try {
-      return { user, password: source === undefined ? password : readPassword(source) };
+      return { user, password: source === undefined ? password : this.#readFile(source) };
     } catch (error) {
       this.warn(
         'cannot read the password file, so the previous password stays in use',

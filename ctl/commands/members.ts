@@ -1,6 +1,5 @@
 /** The `members` commands. */
-import type { Member } from '@quorate/client';
-import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
+import { isQuorateError, type Member } from '@quorate/client';
 import type { ClusterAccess } from '../inspect/cluster.js';
 import { addressesOf, addressesToDial, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
 import { Failure, toFailure, usageError } from '../core/failure.js';
@@ -124,20 +123,14 @@ export const promote: Command = async ({ args, cluster }) => {
 };
 
 export const lead: Command = async ({ args, cluster }) => {
-  const { admin, target } = await cluster();
-  const members = await admin.members.list();
-  const member = findMember(args[0] ?? '', members);
-  const status = await admin.maintenance.status();
-  if (status.leader === undefined)
+  const { admin } = await cluster();
+  const member = findMember(args[0] ?? '', await admin.members.list());
+  const wasMoved = await admin.members.moveLeader(member.id).catch((error: unknown) => {
+    if (!isQuorateError(error, 'NO_LEADER')) throw error;
     throw new Failure('unavailable', 'the cluster has no leader', {
       hint: 'run `quoratectl doctor` to find the cause',
     });
-  const wasMoved = status.leader !== member.id;
-  if (wasMoved) {
-    const leader = members.find(({ id }) => id === status.leader);
-    const endpoint = (leader && addressesToDial(leader, target)[0]) ?? status.endpoint;
-    await admin.rpc.write(MaintenanceDefinition, 'moveLeader', { targetID: BigInt(`0x${member.id}`) }, { endpoint });
-  }
+  });
   const text = `${memberLabel(member)} is ${wasMoved ? 'now' : 'already'} the leader`;
   return doneView(oneLine(text), { leader: member }, member.id);
 };

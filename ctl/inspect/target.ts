@@ -1,6 +1,12 @@
 /** Converts the settings into connection options for the SDK. */
-import { readFileSync } from 'node:fs';
-import { type Credentials, type Endpoints, parseEndpoints, type TlsOptions } from '@quorate/client';
+import { readFileSync, statSync } from 'node:fs';
+import {
+  type Credentials,
+  type Endpoints,
+  type FileCredentials,
+  parseEndpoints,
+  type TlsOptions,
+} from '@quorate/client';
 import {
   chooseLogin,
   chooseTls,
@@ -17,7 +23,7 @@ import { type Settings, requestTimeoutMs } from '../settings/settings.js';
 
 export interface Target extends Pick<Endpoints, 'addresses'> {
   readonly tls: TlsOptions | undefined;
-  readonly auth: Credentials | undefined;
+  readonly auth: Credentials | FileCredentials | undefined;
   readonly timeoutMs: number;
   /** Timeout per member when all are queried. It is short by default, so that a dead member barely delays output. */
   readonly memberTimeoutMs: number;
@@ -55,12 +61,8 @@ function warnOfUnusedEndpoints(host: Host): void {
   else if (discoverySrv !== undefined) warn(NO_DISCOVERY);
 }
 
-async function credentialsFrom(
-  settings: Settings,
-  values: ConnectionSettings,
-  host: Host,
-): Promise<Credentials | undefined> {
-  const { user } = values;
+async function credentialsFrom(settings: Settings, values: ConnectionSettings, host: Host): Promise<Target['auth']> {
+  const { user, password, passwordFile } = values;
   if (user === undefined) {
     const source = settings.get('passwordFile') ?? settings.get('password');
     // etcdctl accepts a password without a user.
@@ -68,6 +70,9 @@ async function credentialsFrom(
     throw usageError(`${source.from} sets a password, but no user is set`, 'add --user NAME');
   }
   const login = chooseLogin(values, settings.get('user')?.from === 'ETCDCTL_USER' ? 'ETCDCTL' : 'QUORATE', passwordIn);
+  // A long-running command must follow a rotation. A pipe has been read already.
+  if (login?.user === user && password === undefined && passwordFile !== undefined && statSync(passwordFile).isFile())
+    return { user, passwordFile };
   if (login !== undefined) return login;
   if (host.isInputTerminal) return { user, password: await host.readSecret(`Password for ${user}: `) };
   throw usageError(

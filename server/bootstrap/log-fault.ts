@@ -4,6 +4,7 @@
  */
 import { OTHER_HISTORY } from '#common/member-findings.js';
 import { FatalError } from '../host/exit-codes.js';
+import type { Logger } from '../lib/logger.js';
 import type { Fatal } from '../node/fatal.js';
 import { LostEntriesError } from '../raft/log.js';
 import { type IdentityFile, type LogFault, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
@@ -18,12 +19,17 @@ export const OTHER_HISTORY_MESSAGE = [
 ].join(' ');
 
 /** Does nothing for other fatal errors: a restart either ends their cause or finds it again before the member serves. */
-export async function recordLogFault(file: IdentityFile, { cause, error }: Fatal): Promise<void> {
+export async function recordLogFault(file: IdentityFile, { cause, error }: Fatal, logger: Logger): Promise<void> {
   const hasLostEntries = error instanceof StorageCorruptionError && error.cause instanceof LostEntriesError;
   if (cause !== 'otherHistory' && !hasLostEntries) return;
-  const identity = await readIdentity(file);
-  const logFault = hasLostEntries ? 'lostEntries' : 'otherHistory';
-  if (identity !== undefined) await writeIdentity(file, { ...identity, logFault });
+  if (!hasLostEntries) logger.error(OTHER_HISTORY_MESSAGE);
+  try {
+    const identity = await readIdentity(file);
+    const logFault = hasLostEntries ? 'lostEntries' : 'otherHistory';
+    if (identity !== undefined) await writeIdentity(file, { ...identity, logFault });
+  } catch (failure) {
+    logger.error('cannot record the fault in identity.json: do not start this member again', { error: failure });
+  }
 }
 
 /** Throws if a fault is recorded. A log that only lacks entries counts as corrupt, so the member may replace itself. */

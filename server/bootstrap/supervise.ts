@@ -5,7 +5,7 @@ import type { RunningServer } from '../host/running-server.js';
 import { systemClock, waitAtMost } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Fatal } from '../node/fatal.js';
-import { OTHER_HISTORY_MESSAGE, recordLogFault } from './log-fault.js';
+import { recordLogFault } from './log-fault.js';
 import { moveClients } from './move-clients.js';
 import type { IdentityFile } from '../storage/data-dir/identity.js';
 import { Scrubber } from '../storage/scrubber.js';
@@ -29,9 +29,8 @@ export function supervise(
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   // A test's clock may never advance, so a shutdown must not wait for its timers.
   const isRealTime = clock === systemClock;
-  let failure: Fatal | undefined;
   let stopping: Promise<void> | undefined;
-  const stop = async (graceMs: number): Promise<void> => {
+  const stop = async (graceMs: number, fatal?: Fatal): Promise<void> => {
     for (const task of [guard, missing, ...tasks, scrubber]) task.stop();
     health.stop();
     gate?.stop();
@@ -39,11 +38,8 @@ export function supervise(
     const transferred = isRealTime ? node.handOver() : waitAtMost(systemClock, graceMs, node.handOver());
     const drained = Promise.all([transferred, clients.stop(graceMs), tasksEnded()]);
     // The guard writes the identity file too, so it must end first.
-    await Promise.all([drained, guard.ended().then(() => recordIfRemoved(removed, drained, identityFile, logger))]);
-    if (failure !== undefined)
-      await recordLogFault(identityFile, failure).catch((error: unknown) =>
-        logger.error('cannot record the fault in identity.json: do not start this member again', { error }),
-      );
+    const recorded = guard.ended().then(() => fatal && recordLogFault(identityFile, fatal, logger));
+    await Promise.all([drained, recorded.then(() => recordIfRemoved(removed, drained, identityFile, logger))]);
     try {
       await node.stop({ isGraceful: isRealTime });
     } finally {
@@ -52,9 +48,9 @@ export function supervise(
       await probes.close();
     }
   };
-  const end = async (reason: ExitReason): Promise<void> => {
+  const end = async (reason: ExitReason, fatal?: Fatal): Promise<void> => {
     // The grace period lets the client that requested the removal receive its response.
-    stopping ??= stop(reason === 'removed' ? CLIENT_GRACE_MS : 0);
+    stopping ??= stop(reason === 'removed' ? CLIENT_GRACE_MS : 0, fatal);
     await stopping;
     if (reason === 'removed') await scaleDown.moveDataAside();
     done.resolve(reason);
@@ -67,9 +63,7 @@ export function supervise(
   const fail = (fatal: Fatal): Promise<void> => {
     const reason = exitReasonForFatal(fatal);
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
-    if (fatal.cause === 'otherHistory') logger.error(OTHER_HISTORY_MESSAGE);
-    failure = fatal;
-    return end(reason);
+    return end(reason, fatal);
   };
   void firstFatal([scrubber.corruption, corruption], node.fatal).then(fail);
   scrubber.start();

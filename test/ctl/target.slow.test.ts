@@ -26,3 +26,9 @@ it.each([
 it('ETCDCTL_INSECURE_SKIP_TLS_VERIFY does not disable verification for a saved quoratectl context', async () => {
   expect((await select({ ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'true' }, 'prod')).tls).toEqual({});
 });
+
+it('quoratectl passes a password file to the SDK, which reads it again for each login', async () => {
+  const passwordFile = import.meta.filename;
+  const { auth } = await select({ QUORATE_USER: 'u', QUORATE_PASSWORD_FILE: passwordFile });
+  expect(auth).toEqual({ user: 'u', passwordFile });
+});

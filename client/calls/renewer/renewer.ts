@@ -11,6 +11,7 @@ import { silentLogger } from '../../lib/logger.js';
 import { systemRandom } from '../../lib/random.js';
 import { GrpcTransport } from '../../transport/grpc-transport.js';
 import { LeaseTable, sharedClock } from './lease-table.js';
+import { readPassword } from '../../transport/password-file.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 
 const { memory, addresses, tls, auth, proxy, identity } = workerData as RenewerData;
@@ -19,7 +20,7 @@ const logger = { warn: (text: string): void => post({ kind: 'warning', text }) }
 const connectivity = createConnectivity({
   transport: new GrpcTransport(tls, proxy),
   endpoints: addresses,
-  auth: auth && new CredentialSource(auth, sharedClock, logger),
+  auth: auth && new CredentialSource(auth, readPassword, sharedClock, logger),
   clock: sharedClock,
   random: systemRandom,
   logger: silentLogger,

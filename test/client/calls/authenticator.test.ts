@@ -26,7 +26,7 @@ function authenticator(credentials: Credentials, answers: ReadonlyMap<string, re
   const [clock, random] = [new VirtualClock(), { below: () => 0 }];
   const rotation = new MemberRotation([...answers.keys()], random);
   return new Authenticator(
-    new CredentialSource(credentials, clock, silentLogger),
+    new CredentialSource(credentials, () => '', clock, silentLogger),
     new ConnectionManager({ transport: { connect: connectionTo }, rotation, clock, random }),
     clock,
   );

@@ -67,7 +67,7 @@ function setUp(endpoints = ['a:1'], seed = 1) {
   const dial = (index: number) => dials.at(index) ?? expect.unreachable();
   const connect = (address: string) => dial(dials.push(new FakeConnection(address, clock.now(), network.phase)) - 1);
   const transport = { isSingleCluster: true, connect };
-  const auth = new CredentialSource({ user: 'u', password: 'p' }, clock, silentLogger);
+  const auth = new CredentialSource({ user: 'u', password: 'p' }, () => '', clock, silentLogger);
   const options = {
     clock,
     random,

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { InvariantError } from '../../../common/assert.js';
 import { checkLogFault, recordLogFault } from '../../../server/bootstrap/log-fault.js';
+import { silentLogger } from '../../../server/lib/logger.js';
 import { loopFailure } from '../../../server/node/fatal.js';
 import { LostEntriesError, OtherHistoryError } from '../../../server/raft/log.js';
 import { MemoryIdentityFile, readIdentity } from '../../../server/storage/data-dir/identity.js';
@@ -14,7 +15,7 @@ it.each([
   [new InvariantError('match < next', {}), undefined],
 ])('the next start fails only if the fatal error concerned the stored log: %s', async (error, expected) => {
   const file = new MemoryIdentityFile(IDENTITY);
-  await recordLogFault(file, loopFailure(error));
+  await recordLogFault(file, loopFailure(error), silentLogger);
   const started = readIdentity(file).then((identity) => checkLogFault(identity?.logFault));
   expect(await started.catch(startFailure)).toEqual(expected);
 });

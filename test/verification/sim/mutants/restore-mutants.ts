@@ -1,8 +1,8 @@
 /** Mutants of the rules that keep a member with another history out of its cluster. */
 import { restoreWith } from './focus.js';
-import type { Mutant } from './mutant.js';
+import type { FocusedMutant } from './mutant.js';
 
-export const RESTORE_MUTANTS: readonly Mutant[] = [
+export const RESTORE_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'restore: read index is not compared with the log',
     focus: restoreWith({ event: 'nothing', appendLoss: 0.7 }),
@@ -27,6 +27,12 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     name: 'restore: proposal takes the result of another term',
     focus: restoreWith({ event: 'restart of all', isOldestFirst: false }),
     hazard: 'A write through a restored member is acknowledged with the result of an older write.',
-    replacements: [{ file: 'node/propose/proposals.ts', find: "if (proposal.place.kind === 'waiting' || proposal.place.term !== term) return;", replace: '' }],
+    replacements: [
+      {
+        file: 'node/propose/proposals.ts',
+        find: "if (proposal.place.kind === 'waiting' || proposal.place.term !== term) return;",
+        replace: '',
+      },
+    ],
   },
 ];
