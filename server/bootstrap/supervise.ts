@@ -29,14 +29,15 @@ export function supervise(
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   // A test's clock may never advance, so a shutdown must not wait for its timers.
   const isRealTime = clock === systemClock;
+  const bounded = (work: Promise<unknown>, ms: number): Promise<unknown> =>
+    isRealTime ? work : waitAtMost(systemClock, ms, work);
   let stopping: Promise<void> | undefined;
   const stop = async (graceMs: number, fatal?: Fatal): Promise<void> => {
     for (const task of [guard, missing, ...tasks, scrubber]) task.stop();
     health.stop();
     gate?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
-    const transferred = isRealTime ? node.handOver() : waitAtMost(systemClock, graceMs, node.handOver());
-    const drained = Promise.all([transferred, clients.stop(graceMs), tasksEnded()]);
+    const drained = Promise.all([bounded(node.handOver(), graceMs), clients.stop(graceMs), tasksEnded()]);
     // The guard writes the identity file too, so it must end first.
     const recorded = guard.ended().then(() => fatal && recordLogFault(identityFile, fatal, logger));
     await Promise.all([drained, recorded.then(() => recordIfRemoved(removed, drained, identityFile, logger))]);
@@ -56,7 +57,7 @@ export function supervise(
     done.resolve(reason);
   };
   const leave = async (): Promise<void> => {
-    const hasLeft = await scaleDown.leave();
+    const hasLeft = (await bounded(scaleDown.leave(), CLIENT_GRACE_MS)) === true;
     await stop(CLIENT_GRACE_MS);
     if (hasLeft) await scaleDown.moveDataAside();
   };

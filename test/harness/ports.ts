@@ -8,6 +8,12 @@ import { createServer } from 'node:net';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 
+/** The listen options of a member whose ports the kernel chooses. */
+export const ANY_PORTS = {
+  'listen-client-urls': 'http://127.0.0.1:0',
+  'listen-peer-urls': 'http://127.0.0.1:0',
+} as const;
+
 /** The range lies between the default ports of `quorate dev`, which the test of the documentation uses. */
 const portMin = 22_381;
 const portMax = 32_378;

@@ -1,11 +1,10 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createConfig, startServer, TestClock } from '../../../server/index.js';
-import { freePort } from '../../harness/ports.js';
+import { ANY_PORTS, freePort } from '../../harness/ports.js';
 
 it('a member with a pending read stops although its TestClock never advances', async () => {
   const clock = new TestClock();
-  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...anyPort }), { clock });
+  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }), { clock });
   await clock.advance(1_000);
   // Without deferred work, the read of the health check stays pending.
   const defer = vi.spyOn(clock, 'defer').mockImplementation(() => undefined);
@@ -34,4 +33,12 @@ it('a leader without a successor stops although its TestClock never advances', a
   await clock.advance(0);
   await Promise.all(servers.map((server) => server.stop()));
   expect(await Promise.all(servers.map(({ done }) => done))).toEqual(['stopped', 'stopped']);
+});
+
+it('a pod that cannot leave its cluster stops although its TestClock never advances', async () => {
+  const config = { ...createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }), leavesOnScaleDown: true };
+  const readScale = () => Promise.reject(new Error('no API server'));
+  const server = await startServer(config, { clock: new TestClock(), readScale });
+  await server.stop();
+  expect(await server.done).toBe('stopped');
 });
