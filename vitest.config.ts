@@ -20,6 +20,22 @@ const gateTests = 'test/**/*.gate.long.test.ts';
 const soakTests = isNightly ? [] : ['test/verification/soak/soak.long.test.ts'];
 const isGate = process.env['QUORATE_GATE'] === '1';
 
+/** The unit and slow tests of code that depends on the Node.js release, without their suffixes. */
+const NODE_API_TESTS = [
+  'test/server/http/**/*',
+  'test/client/secure-connections*',
+  'test/integration/grpc-js-server*',
+  'test/server/rpc/grpc-js/**/*',
+  'test/server/rpc/lease/disconnect*',
+  'test/server/engines/engine',
+  'test/server/host/young-generation*',
+  'test/integration/unix-sockets*',
+  'test/testing/virtual-globals*',
+];
+/** QUORATE_NODE_APIS=1 limits the projects `unit` and `slow` to those tests. */
+const testsWith = (suffix: string): string[] =>
+  (process.env['QUORATE_NODE_APIS'] === '1' ? NODE_API_TESTS : ['test/**/*']).map((stem) => stem + suffix);
+
 /** Nightly runs search for races and measure latency, so each file gets the whole machine. */
 const longOptions = { fileParallelism: !isNightly, testTimeout: isNightly ? 3_000_000 : 600_000 };
 
@@ -56,8 +72,8 @@ export default defineConfig({
     testTimeout: isNightly ? 600_000 : 120_000,
     hookTimeout: 120_000,
     projects: [
-      { extends: true, test: { name: 'unit', include: ['test/**/*.test.ts'], exclude: [slowTests, longTests] } },
-      { extends: true, test: { name: 'slow', include: [slowTests] } },
+      { extends: true, test: { name: 'unit', include: testsWith('.test.ts'), exclude: [slowTests, longTests] } },
+      { extends: true, test: { name: 'slow', include: testsWith('.slow.test.ts') } },
       {
         extends: true,
         test: { ...longOptions, name: 'long', include: [isGate ? gateTests : longTests], exclude: soakTests },

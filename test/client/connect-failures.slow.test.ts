@@ -10,6 +10,7 @@ import { systemClock } from '../../client/lib/clock.js';
 import { createConfig, startServer } from '../../server/index.js';
 import { VirtualClock } from '../server/node/virtual-clock.js';
 import { CountingClock } from './counting-clock.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 const ends: (() => void)[] = [];
 afterEach(() => {
@@ -166,8 +167,7 @@ describe('connect argument validation', () => {
 });
 
 it('a call that times out with no reachable member names the endpoint and the connection error', async () => {
-  const listen = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...listen }));
+  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }));
   const [url = ''] = server.clientUrls;
   const client = await connect(url);
   ends.push(() => void client.close());

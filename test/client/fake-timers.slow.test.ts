@@ -4,13 +4,13 @@
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 const TIMERS = ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'] as const;
 let server: RunningServer;
 
 beforeAll(async () => {
-  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  server = await startServer(createConfig({ 'data-dir': ':memory:', ...anyPort }));
+  server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }));
 });
 afterEach(() => void vi.useRealTimers());
 afterAll(() => server.stop());

@@ -1,10 +1,10 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig, startServer } from '../../server/index.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 it("client.close ends its session and frees the server's cached replies", async () => {
-  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...anyPort }));
+  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }));
   onTestFinished(() => server.stop());
   const gauges = async (): Promise<unknown> =>
     (await (await fetch(`${server.clientUrls[0]}/metrics`)).text()).match(/^quorate_session(s|_kept_reply_bytes) .*/gm);

@@ -9,6 +9,7 @@ import type { Screen, Table } from '../../console/protocol.js';
 import { requirePeer } from '../harness/etcd.js';
 import { type Address, allScreens } from './browser.js';
 import { type Demo, startDemo } from './demo.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 const servers: RunningServer[] = [];
 afterAll(() => Promise.all(servers.map((server) => server.stop())));
@@ -17,8 +18,7 @@ async function start(flags = {}) {
   const audits: Record<string, unknown>[] = [];
   const ignore = () => undefined;
   const info = (message: string, fields = {}) => void (message === 'audit' && audits.push(fields));
-  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const config = createConfig({ 'data-dir': ':memory:', ...anyPort, ...flags });
+  const config = createConfig({ 'data-dir': ':memory:', ...ANY_PORTS, ...flags });
   const server = await startServer(config, { logger: { debug: ignore, info, warn: ignore, error: ignore } });
   servers.push(server);
   const client = await connect(server);

@@ -4,6 +4,7 @@ import { type Client, connect } from '../../client/index.js';
 import type { Block, Route, Screen, Text, ViewReply } from '../../console/protocol.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';
 import { requirePeer } from '../harness/etcd.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 describe.runIf(requirePeer('quorate'))('the Keys screen', () => {
   let server: RunningServer;
@@ -29,8 +30,7 @@ describe.runIf(requirePeer('quorate'))('the Keys screen', () => {
   const follow = async (screen: Screen) => open(names(screen)[0]?.to ?? { screen: '' });
 
   beforeAll(async () => {
-    const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-    server = await startServer(createConfig({ 'data-dir': ':memory:', 'log-level': 'error', ...anyPort }));
+    server = await startServer(createConfig({ 'data-dir': ':memory:', 'log-level': 'error', ...ANY_PORTS }));
     client = await connect(server, { timeout: 60_000 });
   });
   afterAll(async () => {

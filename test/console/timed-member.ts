@@ -4,6 +4,7 @@ import { type Client, connect } from '../../client/index.js';
 import type { Finding } from '../../ctl/inspect/index.js';
 import { createConfig, startServer, TestClock } from '../../server/index.js';
 import { runCtl } from '../ctl/fake-host.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 interface Screen {
   readonly blocks: readonly { readonly kind: string; readonly title?: string; readonly rows?: readonly unknown[] }[];
@@ -15,8 +16,7 @@ const password = 'secret';
 export async function startTimedMember() {
   // quoratectl compares due times with the real clock. A whole minute fixes when schedules run.
   const clock = new TestClock(new Date(new Date().setSeconds(0, 0)));
-  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...anyPort }), { clock, logger: silent });
+  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }), { clock, logger: silent });
   const url = server.clientUrls[0] ?? '';
   const clients: Client[] = [];
   onTestFinished(async () => {

@@ -11,6 +11,7 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { backUp, runRestore } from '../integration/restoring.js';
 import { runCtl } from './fake-host.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-backup-'));
 const pipe = join(folder, 'pipe');
@@ -18,8 +19,7 @@ let server: RunningServer;
 let backup: Buffer;
 
 beforeAll(async () => {
-  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  server = await startServer(createConfig({ 'data-dir': join(folder, 'member'), ...urls }));
+  server = await startServer(createConfig({ 'data-dir': join(folder, 'member'), ...ANY_PORTS }));
   backup = await backUp(server);
   execFileSync('mkfifo', [pipe]);
 });

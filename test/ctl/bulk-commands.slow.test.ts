@@ -14,6 +14,7 @@ import { createConfig, type RunningServer, startServer } from '../../server/inde
 import { QuorateError } from '../../server/lib/quorate-error.js';
 import { NodeLeaseMember } from '../../server/member/lease-member.js';
 import { type HostOptions, type Outcome, runCtl } from './fake-host.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 const COUNT = CALLS_MAX + 20;
 const NAMES = Array.from({ length: COUNT }, (_, at) => `n${1_000 + at}`);
@@ -24,9 +25,8 @@ let server: RunningServer;
 let client: Client;
 
 beforeEach(async () => {
-  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
   server = await startServer(
-    createConfig({ 'data-dir': ':memory:', 'log-level': 'error', 'max-txn-ops': '1024', ...anyPort }),
+    createConfig({ 'data-dir': ':memory:', 'log-level': 'error', 'max-txn-ops': '1024', ...ANY_PORTS }),
   );
   client = await connect(server, { timeout: 60_000, logger: silentLogger });
 });

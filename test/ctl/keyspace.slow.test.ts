@@ -13,6 +13,7 @@ import {
 import { AS_MEMBER, SERIALIZABLE } from '../../server/member/member.js';
 import { KvMember } from '../../server/member/kv-member.js';
 import { type Outcome, runCtl } from './fake-host.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 const BULK_KEYS = USAGE_CALL_SLICES * USAGE_SLICE_VERSIONS + 1_000;
 let server: RunningServer;
@@ -35,9 +36,8 @@ async function withoutKeyspace<Result>(work: () => Promise<Result>): Promise<Res
 }
 
 beforeAll(async () => {
-  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
   server = await startServer(
-    createConfig({ 'data-dir': ':memory:', 'log-level': 'error', 'max-txn-ops': '1024', ...anyPort }),
+    createConfig({ 'data-dir': ':memory:', 'log-level': 'error', 'max-txn-ops': '1024', ...ANY_PORTS }),
   );
   const client = await connect(server, { timeout: 60_000 });
   for (let from = 0; from < BULK_KEYS; from += 1_000) {

@@ -11,6 +11,7 @@ import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { needsRocksdb } from '../harness/rocksdb.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 let folder: string;
 beforeEach(async () => {
@@ -42,8 +43,7 @@ it.runIf(needsRocksdb())(
     const config = createConfig({
       'data-dir': folder,
       'storage-engine': 'rocksdb',
-      'listen-client-urls': 'http://127.0.0.1:0',
-      'listen-peer-urls': 'http://127.0.0.1:0',
+      ...ANY_PORTS,
     });
     const using = async <T>(work: (client: Client, server: RunningServer) => Promise<T>): Promise<T> => {
       const server = await startServer(config, { logger: silentLogger });

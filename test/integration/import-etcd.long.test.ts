@@ -13,7 +13,7 @@ import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
 import { until } from '../harness/cluster.js';
 import { newerEtcdFolder, requirePeer, useMembers } from '../harness/etcd.js';
-import { freePort } from '../harness/ports.js';
+import { ANY_PORTS, freePort } from '../harness/ports.js';
 import { type RunningProcess, startProcess } from '../harness/process.js';
 import { backUp, runCommand, runRestore } from './restoring.js';
 
@@ -150,7 +150,7 @@ describe.skipIf(!requirePeer('etcd'))('quorate import-etcd from a three-member c
 
   it('raises the revision by 10^9, and fencing tokens keep increasing after a later restore or import', async () => {
     async function use(name: string): Promise<{ revision: number; token: number }> {
-      const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+      const urls = { ...ANY_PORTS };
       const server = await startServer(createConfig({ ...urls, 'data-dir': pathOf(name) }));
       const client = await connect(server, { connectTimeout: 30_000, timeout: 30_000 });
       try {

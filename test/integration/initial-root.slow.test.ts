@@ -10,7 +10,7 @@ import { createDeferred } from '../../common/deferred.js';
 import { nodeSecrets } from '../../server/secrets/node-secrets.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
-import { freePort } from '../harness/ports.js';
+import { ANY_PORTS, freePort } from '../harness/ports.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-initial-root-'));
 const passwordFile = join(folder, 'password');
@@ -25,8 +25,7 @@ async function start(options: object): Promise<RunningServer> {
     'data-dir': ':memory:',
     'heartbeat-interval': 50,
     'election-timeout': 500,
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': 'http://127.0.0.1:0',
+    ...ANY_PORTS,
     'initial-root-password-file': passwordFile,
     ...options,
   });

@@ -12,7 +12,7 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
-import { freePort } from '../harness/ports.js';
+import { ANY_PORTS, freePort } from '../harness/ports.js';
 import { callMember, memberList } from './members-client.js';
 import { backUp, runRestore } from './restoring.js';
 
@@ -37,7 +37,7 @@ const [backup, badBackup] = [join(folder, 'backup.db'), join(folder, 'bad.db')];
 const peerUrl = `http://127.0.0.1:${await freePort()}`;
 const running: RunningServer[] = [];
 const dataOf = (volume: string): string => join(folder, volume, 'data');
-const options = { name: 'q-0', 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+const options = { name: 'q-0', ...ANY_PORTS };
 
 async function start(dataDir: string): Promise<RunningServer> {
   const server = await startServer(createConfig({ ...options, 'data-dir': dataDir }));

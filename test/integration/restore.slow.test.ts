@@ -10,6 +10,7 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { backUp, runRestore } from './restoring.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 let folder = '';
 let running: RunningServer[] = [];
@@ -30,8 +31,7 @@ async function start(dataDir: string): Promise<RunningServer> {
     'data-dir': join(folder, dataDir),
     'heartbeat-interval': 50,
     'election-timeout': 500,
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': 'http://127.0.0.1:0',
+    ...ANY_PORTS,
   });
   const server = await startServer(config);
   running.push(server);

@@ -9,6 +9,7 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { importEtcd } from '../../server/import-etcd.js';
 import { silentLogger } from '../../server/lib/logger.js';
+import { termFloorAt } from '../../server/node/options.js';
 import { restore } from '../../server/restore.js';
 import { startServer } from '../../server/server.js';
 import { runCtl } from '../ctl/fake-host.js';
@@ -352,10 +353,11 @@ describe.concurrent('a member on a restored volume', () => {
     const restores = [await site.copy('a'), await site.copy('b')];
     const [, later] = await Promise.all([site.start('b'), site.start('c')]);
     await write(later, 'only in the newest copy');
-    await site.stop(...NAMES);
-    // Terms follow the wall clock in seconds.
-    const stoppedAt = Date.now();
-    await expect.poll(() => Date.now() - stoppedAt).toBeGreaterThan(3_000);
+    await site.stop('b');
+    const { raftTerm } = await callMember(later, MaintenanceDefinition.methods.status, {});
+    await site.stop('c');
+    // A real restore takes longer than the clock needs to pass the last term.
+    await expect.poll(() => termFloorAt(Date.now())).toBeGreaterThan(Number(raftTerm) + 1);
     for (const restoreCopy of restores) await restoreCopy();
     const [a] = await Promise.all([site.start('a'), site.start('b')]);
     await write(a, 'acknowledged');

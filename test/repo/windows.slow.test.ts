@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig, startServer } from '../../server/index.js';
+import { ANY_PORTS } from '../harness/ports.js';
 
 /** Windows refuses to sync a directory, or a file that was opened for reading only. */
 async function imitateWindows(): Promise<void> {
@@ -31,8 +32,7 @@ it('a member creates its data directory and restarts on a system without directo
   await imitateWindows();
   const config = createConfig({
     'data-dir': join(folder, 'new', 'data'),
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': 'http://127.0.0.1:0',
+    ...ANY_PORTS,
   });
   for (const version of [1, 2]) {
     const server = await startServer(config);

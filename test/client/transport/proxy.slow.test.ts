@@ -5,6 +5,7 @@ import { type AddressInfo, connect as connectTcp } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createConfig, type RunningServer, startServer } from '../../../server/index.js';
+import { ANY_PORTS } from '../../harness/ports.js';
 
 /** An HTTP CONNECT proxy that tunnels every request and records it. */
 class Proxy {
@@ -38,8 +39,7 @@ let proxy: Proxy;
 let proxyAddress: string;
 
 beforeAll(async () => {
-  const listen = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  member = await startServer(createConfig({ 'data-dir': ':memory:', ...listen }));
+  member = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }));
   memberAddress = new URL(member.clientUrls[0] ?? '').host;
   proxy = new Proxy();
   proxyAddress = await proxy.start();

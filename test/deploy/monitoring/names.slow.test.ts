@@ -11,6 +11,7 @@ import { startServer } from '../../../server/server.js';
 import { until } from '../../harness/cluster.js';
 import { expressionsIn, metricsIn } from './alerts.js';
 import { metricOf, type Scrape, scrape } from './scrape.js';
+import { ANY_PORTS } from '../../harness/ports.js';
 
 const monitoring = resolve(import.meta.dirname, '../../../deploy/monitoring');
 const folder = mkdtempSync(join(tmpdir(), 'quorate-metrics-'));
@@ -21,8 +22,7 @@ beforeAll(async () => {
   const config = createConfig({
     'data-dir': folder,
     'storage-engine': 'classic-level',
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': 'http://127.0.0.1:0',
+    ...ANY_PORTS,
     'listen-metrics-urls': 'http://127.0.0.1:0',
     'quota-backend-bytes': 1_000_000_000,
   });

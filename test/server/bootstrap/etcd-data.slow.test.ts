@@ -9,6 +9,7 @@ import { createConfig } from '../../../server/config/config.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { startServer } from '../../../server/server.js';
 import { backUp, runRestore } from '../../integration/restoring.js';
+import { ANY_PORTS } from '../../harness/ports.js';
 
 const WAL = 'member/wal/0000000000000000-0000000000000000.wal';
 const root = mkdtempSync(join(tmpdir(), 'quorate-etcd-data-'));
@@ -22,8 +23,7 @@ function directoryWith(file: string, content: Buffer | string = ''): string {
 }
 
 function start(dataDir: string, logger = silentLogger) {
-  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  return startServer(createConfig({ 'data-dir': dataDir, ...urls }), { logger });
+  return startServer(createConfig({ 'data-dir': dataDir, ...ANY_PORTS }), { logger });
 }
 
 it.each([

@@ -44,6 +44,23 @@ it('a member stops the growth of its semi-space at the limit, and allows it agai
   });
 });
 
+it.each([
+  [[], true],
+  [['--max-semi-space-size=16'], false],
+  [['--min_semi_space_size=8'], false],
+])("with the operator's flags %j, the growth of the semi-space is limited: %s", async (flags, isLimited) => {
+  const program = `
+    import { limitYoungGeneration } from './server/host/young-generation.ts';
+    (await import('node:module')).syncBuiltinESMExports();
+    limitYoungGeneration(160 * 2 ** 20);
+    new PerformanceObserver(() => clearInterval(timer)).observe({ entryTypes: ['gc'] });
+    const timer = setInterval(gc, 10);`;
+  const preload = ['--expose-gc', '--require', `${import.meta.dirname}/scripted-semi-space.cjs`, '--import', 'tsx'];
+  const args = ['--max-old-space-size=160', ...flags, ...preload, '--input-type=module', '--eval', program];
+  const { stderr } = await promisify(execFile)(process.execPath, args);
+  expect(stderr.includes('factor=1')).toBe(isLimited);
+});
+
 // V8 decides on growth by heuristics that depend on timing.
 describe.runIf(needsNightly())('a semi-space', () => {
   it.each([

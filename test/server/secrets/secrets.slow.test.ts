@@ -12,6 +12,7 @@ import { nodeSecrets } from '../../../server/secrets/node-secrets.js';
 import { startServer } from '../../../server/server.js';
 import { AuthTable } from '../../../server/state/auth/auth-table.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
+import { ANY_PORTS } from '../../harness/ports.js';
 
 describe('password hashing', () => {
   it('salts each hash, and matches only the original password', async () => {
@@ -155,8 +156,7 @@ describe('JSON web tokens', () => {
       createConfig({
         'data-dir': join(folder, 'data'),
         'storage-engine': 'classic-level',
-        'listen-client-urls': 'http://127.0.0.1:0',
-        'listen-peer-urls': 'http://127.0.0.1:0',
+        ...ANY_PORTS,
         'auth-token': `jwt,sign-method=RS256,pub-key=${publicKey},priv-key=${privateKey}`,
       }),
     );

@@ -10,6 +10,7 @@ import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { createConfig, startServer } from '../../../server/index.js';
 import { callOn } from '../../server/rpc/call-on.js';
 import { RemoteProcess, serve } from '../../harness/remote-process.js';
+import { ANY_PORTS } from '../../harness/ports.js';
 
 /** `other` is the baseline: calls without a password at the same rate, to show the delay that logins do not cause. */
 const kinds = { first: 'first logins', again: 'logins with a cached password', other: 'other calls' };
@@ -29,8 +30,7 @@ const names = Array.from({ length: USERS }, (_, number) => `user ${number}`);
 const { userAdd, userGrantRole, roleAdd, authEnable, authenticate, authStatus } = AuthDefinition.methods;
 
 export async function measureLogins(): Promise<string> {
-  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...urls }));
+  const server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }));
   const callers = new RemoteProcess<Request>(fileURLToPath(import.meta.url));
   try {
     const address = (server.clientUrls[0] ?? '').replace('http://', '');

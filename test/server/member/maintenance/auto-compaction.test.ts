@@ -9,6 +9,7 @@ import { AutoCompaction, type Retention } from '../../../../server/member/mainte
 import { type RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.js';
 import { VirtualClock } from '../../node/virtual-clock.js';
 import { callOn } from '../../rpc/call-on.js';
+import { ANY_PORTS } from '../../../harness/ports.js';
 
 const MINUTE = 60_000;
 
@@ -145,8 +146,7 @@ it.each([60, 3, 0.25])(
 );
 
 it('auto-compaction works with authentication enabled', async () => {
-  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const options = { 'data-dir': ':memory:', 'auto-compaction-retention': '1s', ...urls };
+  const options = { 'data-dir': ':memory:', 'auto-compaction-retention': '1s', ...ANY_PORTS };
   const server = await startServer(createConfig(options));
   const client = new Client((server.clientUrls[0] ?? '').replace('http://', ''), credentials.createInsecure());
   const { userAdd, userGrantRole, authEnable } = AuthDefinition.methods;

@@ -10,6 +10,7 @@ import { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.js
 import { FEATURES } from '../../../../server/node/options.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, get, getAll, put } from '../../node/requests.js';
+import { ANY_PORTS } from '../../../harness/ports.js';
 
 const QUOTA = 10_000;
 const SECOND = 1_000;
@@ -363,8 +364,9 @@ it('a member raises no NOSPACE alarm if the free disk space cannot be read', asy
 });
 
 it('during a NOSPACE alarm, SDK puts fail with NO_SPACE and mutexes keep working', async () => {
-  const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const server = await startServer(createConfig({ 'data-dir': ':memory:', 'quota-backend-bytes': 20_000, ...urls }));
+  const server = await startServer(
+    createConfig({ 'data-dir': ':memory:', 'quota-backend-bytes': 20_000, ...ANY_PORTS }),
+  );
   const client = await connect(server);
   const write = (): Promise<unknown> => client.kv.put('large', 'x'.repeat(3_000)).catch((error: unknown) => error);
   await expect.poll(write, { interval: 1 }).toMatchObject({ code: 'NO_SPACE', outcome: 'notApplied' });
