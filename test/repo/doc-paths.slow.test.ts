@@ -7,7 +7,14 @@ const pagesIn = (folder: string) =>
   readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.md') && !file.startsWith('node_modules'))
     .map((file) => join(folder, file));
-const pages = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'test/README.md', ...pagesIn('server'), ...pagesIn('docs/adr')];
+const pages = [
+  'ARCHITECTURE.md',
+  'CONTRIBUTING.md',
+  'docs/extending.md',
+  'test/README.md',
+  ...pagesIn('server'),
+  ...pagesIn('docs/adr'),
+];
 
 it.each(pages)('every source file path mentioned in the document %s exists', (page) => {
   const paths = readFileSync(join(root, page), 'utf8').match(/(?<=`)[\w-]+\/[\w./-]+\.(ts|proto|sh)(?=`)/g) ?? [];
