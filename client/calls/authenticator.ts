@@ -17,11 +17,15 @@ const ATTEMPT_MS = 3_000;
 const ATTEMPTS_MAX = 6;
 /** The minimum time between logins with a password file whose content the cluster keeps rejecting. */
 const REJECTED_PAUSE_MS = 2_000;
+/** After this long, a rejection is no rotation in progress, and fails the waiting work. */
+const REJECTED_MS_MAX = 5 * 60_000;
 
 /** The last login, if the cluster has rejected the password file. */
 interface Rejection {
   /** The rejected candidates, as JSON. */
   readonly tried: string;
+  /** When the cluster first rejected these candidates. */
+  readonly since: number;
   readonly retryAt: number;
   readonly error: QuorateError;
 }
@@ -52,6 +56,7 @@ export class Authenticator implements Tokens {
   #metadata: Metadata = {};
   /** True once a login has succeeded or has shown that authentication is disabled. */
   #hasStarted = false;
+  #adopted: Credentials | undefined;
   #rejection: Rejection | undefined;
   /** The client's login in progress, and those of admin calls that name an endpoint. */
   readonly #logins = new Map<string | undefined, Promise<void>>();
@@ -81,7 +86,7 @@ export class Authenticator implements Tokens {
    */
   adopt({ metadata, accepted }: LastLogin): void {
     if (!('token' in this.#metadata)) this.#metadata = metadata;
-    this.#credentials.accepted = accepted;
+    if (accepted?.password !== this.#adopted?.password) this.#credentials.accepted = this.#adopted = accepted;
     this.#hasStarted = true;
   }
 
@@ -171,15 +176,17 @@ export class Authenticator implements Tokens {
     }
   }
 
-  /** Returns a retryable error, so that background work waits until the password file and the cluster agree again. */
+  /** The error is retryable at first, so that background work waits until the password file and the cluster agree. */
   #recordRejection({ code }: Fault, member: string, candidates: Candidates): QuorateError {
     const detail = `the cluster rejects the password in ${this.#credentials.file}`;
-    const error = new QuorateError(code, { detail, member, retryable: true });
+    const now = this.#clock.now();
     const tried = JSON.stringify(candidates);
+    const last = tried === this.#rejection?.tried ? this.#rejection : undefined;
+    const since = last?.since ?? now;
+    const error = new QuorateError(code, { detail, member, retryable: now - since < REJECTED_MS_MAX });
+    if (last !== undefined) this.#credentials.warn('cannot log in, and keeps trying', detail);
     // The first retry has no pause, because the cluster's password may have changed between two candidates.
-    const isRepeated = tried === this.#rejection?.tried;
-    if (isRepeated) this.#credentials.warn('cannot log in, and keeps trying', detail);
-    this.#rejection = { tried, error, retryAt: this.#clock.now() + (isRepeated ? REJECTED_PAUSE_MS : 0) };
+    this.#rejection = { tried, since, error, retryAt: now + (last === undefined ? 0 : REJECTED_PAUSE_MS) };
     return error;
   }
 

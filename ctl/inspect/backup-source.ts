@@ -18,7 +18,9 @@ const PROBE = { key: Buffer.from('health'), countOnly: true };
 export async function chooseBackupSource(admin: Admin, timeout: number): Promise<BackupSource> {
   const readFromAny = (members: readonly MemberStatus[]): Promise<BackupSource | undefined> =>
     Promise.any(
-      members.map(({ endpoint }) => admin.rpc.read(KVDefinition, 'range', PROBE, { endpoint, timeout })),
+      members
+        .filter(({ leader }) => leader !== undefined)
+        .map(({ endpoint }) => admin.rpc.read(KVDefinition, 'range', PROBE, { endpoint, timeout })),
     ).catch(() => undefined);
   const first = await admin.maintenance.status();
   if ((await readFromAny([first])) !== undefined) return first;

@@ -61,12 +61,11 @@ export function supervise(
     await stop(CLIENT_GRACE_MS);
     if (hasLeft) await scaleDown.moveDataAside();
   };
-  const fail = (fatal: Fatal): Promise<void> => {
+  void firstFatal([scrubber.corruption, corruption], node.fatal).then((fatal) => {
     const reason = exitReasonForFatal(fatal);
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
     return end(reason, fatal);
-  };
-  void firstFatal([scrubber.corruption, corruption], node.fatal).then(fail);
+  });
   scrubber.start();
   void guard.conflict.then(({ reason, message }) => {
     logger.error(message);

@@ -3,7 +3,7 @@
  * strings, because JSON numbers would round them. Field values are escaped, so that a key or user name cannot forge a
  * line or move the terminal's cursor.
  */
-import { constants, openSync, statSync } from 'node:fs';
+import { constants, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { pino, type DestinationStream } from 'pino';
 import type { LogFields, Logger } from '../lib/logger.js';
@@ -39,7 +39,7 @@ export interface LogSettings {
 /** Opens the outputs. A file that cannot be opened is replaced by stderr, so that it does not keep the member down. */
 export function openLogger({ logLevel, logFormat = 'auto', logOutputs = [] }: LogSettings): ProcessLogger {
   const failures: LogFields[] = [];
-  const open = (output: string): number => {
+  const open = (output: string): number | readonly number[] => {
     if (output === 'stderr' || output === '/dev/stderr') return stderrDescriptor;
     // Accessing process.stdout makes a pipe non-blocking, so that a stalled reader cannot block a thread.
     if (output === 'stdout' || output === '/dev/stdout') return process.stdout.fd;
@@ -50,7 +50,7 @@ export function openLogger({ logLevel, logFormat = 'auto', logOutputs = [] }: Lo
       return stderrDescriptor;
     }
   };
-  const descriptors = new Set(logOutputs.length === 0 ? [stderrDescriptor] : [...new Set(logOutputs)].map(open));
+  const descriptors = new Set(logOutputs.length === 0 ? [stderrDescriptor] : [...new Set(logOutputs)].flatMap(open));
   const outputs = [...descriptors].map((descriptor) =>
     outputTo(descriptor, logFormat === 'auto' ? isatty(descriptor) : logFormat === 'console'),
   );
@@ -60,15 +60,15 @@ export function openLogger({ logLevel, logFormat = 'auto', logOutputs = [] }: Lo
 }
 
 /** Opens a file without blocking, because Node.js cannot exit while one of its threads is blocked in a write. */
-function openLogFile(path: string): number {
+function openLogFile(path: string): readonly number[] {
   const { O_APPEND, O_CREAT, O_NONBLOCK, O_RDWR, O_WRONLY } = constants;
   try {
-    // With read access, a named pipe buffers the lines while its reader has not started yet, or restarts.
-    if (statSync(path).isFIFO()) return openSync(path, O_RDWR | O_NONBLOCK);
-  } catch {
-    // The file is new or write-only. The next call reports any other problem.
+    return [openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK, FILE_MODE)];
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENXIO') throw error;
+    // With read access, a named pipe buffers lines for a later reader. An exit discards them, so stderr gets them too.
+    return [openSync(path, O_RDWR | O_NONBLOCK), stderrDescriptor];
   }
-  return openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK, FILE_MODE);
 }
 
 function outputTo(descriptor: number, isTerminal: boolean): LogOutput {

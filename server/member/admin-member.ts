@@ -27,6 +27,9 @@ import { unwrapCursor, type Requests, unwrapResult } from './requests.js';
 const HASH_MS_MAX = 3_600_000;
 const PUBLISH_RETRY_MS = 500;
 
+/** How long a backup waits for a quorum on a member that has long had no leader. */
+const QUORUM_WAIT_MS_MIN = 500;
+
 export class AdminMember implements Admin {
   readonly #node: RaftNode;
   readonly #store: MemberStore;
@@ -180,18 +183,22 @@ export class AdminMember implements Admin {
    * local state may then be all that is left. Throws if another member is known to have more data.
    */
   async #catchUp(options: RequestOptions | undefined): Promise<boolean> {
+    const { id, core, freshness, health, requestTimeoutMs } = this.#node;
     const startedAt = this.#clock.now();
+    // The time that an outage has already lasted counts, and half of the caller's time is left for the transfer.
+    const waitMs = Math.max(QUORUM_WAIT_MS_MIN, requestTimeoutMs - health.serving.leaderlessMs);
+    const deadline = startedAt + Math.min(waitMs, ((options?.deadline ?? Infinity) - startedAt) / 2);
     try {
       // The missing entries may enable authentication or revoke a role, so the read authorizes the caller again.
-      return await this.#requests.read({ kind: 'administer' }, LINEARIZABLE, options, () => true);
+      return await this.#requests.read({ kind: 'administer' }, LINEARIZABLE, { ...options, deadline }, () => true);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'TIMEOUT') throw error;
     }
-    const { id, core, freshness, health } = this.#node;
-    if (freshness.confirmedAt >= startedAt || health.serving.state === 'lagging')
+    if (freshness.confirmedAt >= startedAt || health.serving.state !== 'leaderless')
       throw new QuorateError('TIMEOUT', 'this member is still catching up: retry, or back up another member');
     if (!isVoter(core.conf, id))
       throw new QuorateError('NO_LEADER', 'this member has not finished joining: back up another member');
+    this.#requests.assertAllowed({ kind: 'administer' }, options);
     return false;
   }
 

@@ -104,6 +104,18 @@ describe('a client with a password file', () => {
     expect(warnings.join()).toContain(passwordFile);
   });
 
+  it('fails its waiting work once the same password has been rejected for five minutes', async () => {
+    const { cluster, app, setPassword } = await start();
+    await setPassword('second');
+    const startedAt = cluster.now;
+    const failed = app
+      .mutex('free')
+      .acquire()
+      .catch((error: unknown) => error);
+    expect(await cluster.advanceUntil(failed, { timeLimit: 320_000 })).toMatchObject({ code: 'AUTHENTICATION_FAILED' });
+    expect(cluster.now - startedAt).toBeGreaterThan(299_000);
+  });
+
   it('fails at once if its first login is rejected', async () => {
     const { cluster } = await start();
     const connecting = cluster.connect('late', { auth: shopWith(fileWith('wrong')) });

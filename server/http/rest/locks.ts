@@ -66,8 +66,11 @@ export async function renewLock(exchange: Exchange, target: Target, calls: Calls
 
 export async function releaseLock(exchange: Exchange, target: Target, calls: Calls, deps: LockDeps): Promise<void> {
   const { lease, names } = heldBy(target);
-  const { TTL } = await calls.unary(LeaseDefinition, leaseTimeToLive, LeaseTimeToLiveRequest.create({ ID: lease }));
-  if (TTL < 0n || (await tokenOf(calls, deps, names, lease)) === undefined) {
+  const timed = calls.unary(LeaseDefinition, leaseTimeToLive, LeaseTimeToLiveRequest.create({ ID: lease }));
+  const token = tokenOf(calls, deps, names, lease);
+  // The two reads share their round trips, but an error of the first takes precedence.
+  token.catch(() => undefined);
+  if ((await timed).TTL < 0n || (await token) === undefined) {
     notHeld(exchange);
     return;
   }
@@ -122,7 +125,7 @@ async function queuesOf(calls: Calls, { own, legacy }: Names): Promise<readonly 
 
 /**
  * Returns the fencing token with which `lease` holds the lock, if it does. The member reads the lock, because a holder
- * needs no read permission. An in-process call must come first, to apply the member's admission checks to the request.
+ * needs no read permission. Use the result only after an in-process call has passed the member's admission checks.
  */
 async function tokenOf(
   calls: Calls,

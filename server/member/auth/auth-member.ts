@@ -11,6 +11,7 @@ import type { RoleRecord, UserRecord } from '../../state/model/auth-records.js';
 import type { AuthView } from '../../state/auth/auth-table.js';
 import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
+import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
 import { type Login, Logins, type LoginsDeps } from './logins.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
 import { outcomeToError, type MemberDeps, Requests } from '../requests.js';
@@ -83,10 +84,16 @@ export class NodeAuthMember {
     if (!auth.isEnabled) return NOBODY;
     const { token } = credentials;
     if (token === undefined) return auth.user(credentials.certificateName() ?? '')?.login ?? NOBODY;
-    const login = this.#tokens.loginOf(token, auth, sessions.timeMs);
+    const login = this.#tokens.loginOf(token, auth, sessions.timeMs, this.#isCurrent);
     if (login === undefined || auth.userOf(login) === undefined) throw new QuorateError('INVALID_AUTH_TOKEN');
     return login;
   }
+
+  /** Returns whether this member's cluster time is up to date. A slow member does not serve, but completes reads. */
+  readonly #isCurrent = (): boolean => {
+    const { health, freshness } = this.#node;
+    return health.serving.state === 'serving' || this.#clock.now() - freshness.freshAt < CLUSTER_TIME_PERIOD_MS;
+  };
 
   /** Returns the caller's user name for display, or '' if it is unknown. */
   nameOf(caller: Caller): string {

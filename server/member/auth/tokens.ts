@@ -18,7 +18,7 @@ export interface TokenScheme {
   /** Returns a token for `user`. Throws if this member is not configured to issue tokens. */
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
   /** Returns the token's user, or undefined if the token is invalid or expired. May throw AUTH_OLD_REVISION. */
-  loginOf(token: string, auth: AuthView, timeMs: number): Caller | undefined;
+  loginOf(token: string, auth: AuthView, timeMs: number, isCurrent?: () => boolean): Caller | undefined;
 }
 
 export interface TokensDeps {
@@ -55,14 +55,15 @@ export class Tokens implements TokenScheme {
     return `${content}.${secrets.sign(settings.tokenKey, content)}`;
   }
 
-  loginOf(token: string, { settings }: AuthView, timeMs: number): Caller | undefined {
+  loginOf(token: string, { settings }: AuthView, timeMs: number, isCurrent = (): boolean => true): Caller | undefined {
     const key = settings.tokenKey;
     const known = this.#known.get(token) ?? this.#checked(key, token);
     if (known === undefined || known.key !== key) return undefined;
     const expiresAt = Math.max(known.expiresAt, this.extensions.expiryOf(known.id));
     if (hasExpired(expiresAt, timeMs)) return undefined;
     const extended = timeMs + this.#deps.ttlMs;
-    if (extended > expiresAt) this.extensions.add({ id: known.id, expiresAt: extended });
+    // With a stale `timeMs`, the token may have expired already, and the extension would revive it on all members.
+    if (extended > expiresAt && isCurrent()) this.extensions.add({ id: known.id, expiresAt: extended });
     return known.login;
   }
 

@@ -29,6 +29,7 @@ export class Serving {
   readonly #listeners: ((state: ServingState) => void)[] = [];
   #state: ServingState = 'leaderless';
   #time = 0;
+  #changedAt = 0;
   #servedAt = -Infinity;
   /** The term of the last known leader, and when that leader became known. */
   #term: Term = 0;
@@ -51,6 +52,11 @@ export class Serving {
 
   get state(): ServingState {
     return this.#state;
+  }
+
+  /** For how long the state has been `leaderless`, or 0 in another state. */
+  get leaderlessMs(): number {
+    return this.#state === 'leaderless' ? this.#time - this.#changedAt : 0;
   }
 
   get hasServedRecently(): boolean {
@@ -159,6 +165,7 @@ export class Serving {
     if (state === 'serving') this.#servedAt = this.#time;
     if (state === this.#state) return;
     this.#state = state;
+    this.#changedAt = this.#time;
     for (const listener of this.#listeners) listener(state);
   }
 }

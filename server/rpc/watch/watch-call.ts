@@ -33,7 +33,7 @@ export interface WatchCallDeps {
   readonly source: WatchSource;
   readonly caller: Caller;
   /** Confirms a denial with the leader. Default: this member's state decides. */
-  readonly auth?: Pick<AuthMember, 'allow'>;
+  readonly auth?: Pick<AuthMember, 'allowLocally'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly stats: Pick<CallStats, 'refused'>;
@@ -152,10 +152,7 @@ export class WatchCall implements StreamReader {
       this.#stream.create(spec, id);
       this.#pump();
     };
-    auth.allow({ kind: 'watch', ...spec }, { caller }).then(decide, (error: unknown) => {
-      if (error instanceof QuorateError && error.code === 'PERMISSION_DENIED') decide();
-      else this.end(new QuorateError('TIMEOUT', 'no leader confirmed the permissions for a watch', { cause: error }));
-    });
+    auth.allowLocally({ kind: 'watch', ...spec }, { caller }).then(decide, decide);
   }
 
   get #takesRequests(): boolean {

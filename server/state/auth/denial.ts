@@ -53,7 +53,7 @@ function describeDenial(state: DenialState, caller: Caller, action: Action, reas
 /** Describes a denial from apply, when the member no longer has the request. */
 export function describeLateDenial(auth: AuthView, caller: Caller): string {
   const user = JSON.stringify(auth.userOf(caller)?.name ?? '');
-  return `the user ${user} lost a required permission while the request was in flight`;
+  return `the user ${user} lacked a required permission when the request was applied`;
 }
 
 /**

@@ -57,3 +57,13 @@ it.each([{}, { user: 'u' }, { username: 'u', password: 'p' }])(
     });
   },
 );
+
+it("the renewer thread keeps its own newer password while the main thread's login is unchanged", async () => {
+  const token = Buffer.from(AuthenticateResponse.encode(AuthenticateResponse.fromPartial({ token: 'new' })).finish());
+  const tokens = authenticator({ user: 'u', password: 'new' }, new Map([['a:1', [OK, token] as const]]));
+  const login = { metadata: { token: 'old' }, accepted: { user: 'u', password: 'old' } };
+  tokens.adopt(login);
+  await tokens.refresh();
+  tokens.adopt(structuredClone(login));
+  expect(tokens.lastLogin.accepted?.password).toBe('new');
+});

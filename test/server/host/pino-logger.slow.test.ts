@@ -87,5 +87,11 @@ it.runIf(needsLinux())('a process starts and exits while its log is a full named
     await logger.close();
     process.exit(0);`;
   const args = ['--conditions=quorate-source', '--import=tsx', '--input-type=module', '--eval', program, pipe];
-  expect(spawnSync(process.execPath, args, { timeout: 30_000, killSignal: 'SIGKILL' }).status).toBe(0);
+  const { status, stderr } = spawnSync(process.execPath, args, {
+    timeout: 30_000,
+    killSignal: 'SIGKILL',
+    maxBuffer: 4e6,
+  });
+  // The pipe discards its unread lines at the exit.
+  expect([status, stderr.includes('xxxx')]).toEqual([0, true]);
 });

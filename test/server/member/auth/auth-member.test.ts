@@ -194,6 +194,21 @@ describe('an auth token', () => {
     expect(() => leader.auth.callerOf(withToken(token))).toThrow('INVALID_AUTH_TOKEN');
   });
 
+  it('is not revived by a member whose cluster time is stale', async () => {
+    const { leader } = await startCluster();
+    const { token } = await cluster.run(
+      leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
+    );
+    const id = cluster.followers()[0]?.node.id ?? 0n;
+    await cluster.clock.advance(60_000);
+    cluster.crash(id);
+    await cluster.clock.advance(270_000);
+    const { auth } = await cluster.start(id);
+    expect(auth.callerOf(withToken(token))).toBeGreaterThan(1);
+    await cluster.clock.advance(2_000);
+    expect(() => auth.callerOf(withToken(token))).toThrow('INVALID_AUTH_TOKEN');
+  });
+
   it('is extended on all members by a use on one, across partitions and restarts, until it is idle', async () => {
     const { leader } = await startCluster();
     const ttlMs = 3_000;
