@@ -185,9 +185,8 @@ export class AdminMember implements Admin {
   async #catchUp(options: RequestOptions | undefined): Promise<boolean> {
     const { id, core, freshness, health, requestTimeoutMs } = this.#node;
     const startedAt = this.#clock.now();
-    // The time that an outage has already lasted counts, and half of the caller's time is left for the transfer.
-    const waitMs = Math.max(QUORUM_WAIT_MS_MIN, requestTimeoutMs - health.serving.leaderlessMs);
-    const deadline = startedAt + Math.min(waitMs, ((options?.deadline ?? Infinity) - startedAt) / 2);
+    // The time that an outage has already lasted counts toward the timeout.
+    const deadline = startedAt + Math.max(QUORUM_WAIT_MS_MIN, requestTimeoutMs - health.serving.leaderlessMs);
     try {
       // The missing entries may enable authentication or revoke a role, so the read authorizes the caller again.
       return await this.#requests.read({ kind: 'administer' }, LINEARIZABLE, { ...options, deadline }, () => true);

@@ -40,16 +40,13 @@ it('a backup without a quorum has the local state and is marked as stale', async
   expect(await cluster.run(member.kv.admin.openBackup())).toMatchObject({ revision: 1, isStale: true });
 });
 
-it.each([
-  ["within half of its caller's timeout", 0, 4_000],
-  ['quickly if its member has long had no leader', 10_000, Infinity],
-])('a backup without a quorum starts %s', async (_, outageMs, timeoutMs) => {
+it('a backup starts quickly if its member has long had no leader', async () => {
   const { cluster, member } = await startLagging();
   cluster.isolate(member.node.id);
-  await cluster.clock.advance(outageMs);
+  await cluster.clock.advance(10_000);
   const startedAt = cluster.clock.now();
-  await cluster.run(member.kv.admin.openBackup({ deadline: startedAt + timeoutMs }));
-  expect(cluster.clock.now() - startedAt).toBeLessThan(2_500);
+  await cluster.run(member.kv.admin.openBackup());
+  expect(cluster.clock.now() - startedAt).toBeLessThan(1_000);
 });
 
 it('a backup without a quorum fails on a member that has not finished joining', async () => {
