@@ -1,6 +1,7 @@
 /**
  * Assembles the package `@quorate/client` from the client's files in the package `quorate`. To keep an installation
- * small, it has only the public protobuf messages, and only the part of their runtime that they import.
+ * small, it has only the public protobuf messages, the part of their runtime that they import, and the type
+ * declarations that an entry point reaches.
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
@@ -16,9 +17,11 @@ const RUNTIME = ['proto-int64', 'wire/binary-encoding', 'wire/text-encoding', 'w
 /** Writes the package to client/dist/package. It needs the complete folder dist/. */
 export async function assembleClientPackage(): Promise<void> {
   await rm(target, { recursive: true, force: true });
+  const reached = await reachedDeclarations();
   for (const found of await readdir(join(root, 'dist'), { recursive: true })) {
     const file = found.replaceAll('\\', '/');
-    if (INCLUDED.test(file)) await addFile(file);
+    const declared = /^(?:cjs\/)?((?:client|common)\/.*)\.d\.ts$/.exec(file)?.[1];
+    if (INCLUDED.test(file) && (declared === undefined || reached.has(declared))) await addFile(file);
   }
   const runtime = join(root, 'node_modules/@bufbuild/protobuf/dist');
   for (const file of RUNTIME.flatMap((module) => [`${module}.js`, `${module}.d.ts`])) {
@@ -33,6 +36,19 @@ export async function assembleClientPackage(): Promise<void> {
   }
   for (const file of ['LICENSE', 'client/README.md']) await cp(join(root, file), join(target, posix.basename(file)));
   await writeFile(join(target, 'package.json'), `${JSON.stringify(await createManifest(), null, 2)}\n`);
+}
+
+/** Returns the modules whose declarations the SDK's entry points import, directly or not. */
+async function reachedDeclarations(): Promise<ReadonlySet<string>> {
+  const modules = new Set(
+    clientEntryPoints.map(({ module }) => module).filter((module) => module.startsWith('client/')),
+  );
+  for (const module of modules) {
+    const code = await readFile(join(root, 'dist', `${module}.d.ts`), 'utf8');
+    for (const [, path = ''] of code.matchAll(/(?:from |import[ (])['"](\.[^'"]*)\.js['"]/g))
+      modules.add(posix.join(posix.dirname(module), path));
+  }
+  return modules;
 }
 
 async function addFile(file: string): Promise<void> {
