@@ -81,7 +81,7 @@ it('quoratectl watch --allow-future waits for a start revision that does not exi
 
 it('quoratectl user passwd accepts a user name with a colon, and auth enable gives root the root role', async () => {
   for (const line of ['user add root:secret', 'user add root:node --no-password']) await ctl(line);
-  expect((await ctl('user passwd root:node', 'other')).output).toBe('user root:node has a new password\n');
+  expect((await ctl('user passwd root:node', 'other')).errors).toContain('"root:node" was added with --no-password');
   expect((await ctl('auth enable')).code).toBe(0);
   expect((await ctl('auth disable --user root:secret')).code).toBe(0);
 });

@@ -75,7 +75,9 @@ it('quoratectl doctor treats a certificate name mismatch as an unreachable URL, 
     'key-file': keyFile,
   }));
   const args = [`--endpoints=${url}`, `--cacert=${authority.certFile}`];
-  await expect.poll(() => diagnose('doctor', ...args), { interval: 300 }).toEqual(HEALTHY);
+  // Each member warns of its own certificate.
+  const findings = [...HEALTHY.reports.map(() => 'member-warns'), ...HEALTHY.findings];
+  await expect.poll(() => diagnose('doctor', ...args), { interval: 300 }).toEqual({ ...HEALTHY, findings });
 });
 
 it('the diagnosis API requires a login, redacts names in events except for root, and needs no quorum', async () => {
