@@ -41,7 +41,9 @@ export async function assembleClientPackage(): Promise<void> {
 /** Returns the modules whose declarations the SDK's entry points import, directly or not. */
 async function reachedDeclarations(): Promise<ReadonlySet<string>> {
   const modules = new Set(
-    clientEntryPoints.map(({ module }) => module).filter((module) => module.startsWith('client/')),
+    clientEntryPoints
+      .flatMap(({ module, formerly = module }) => [module, formerly])
+      .filter((module) => module.startsWith('client/')),
   );
   for (const module of modules) {
     const code = await readFile(join(root, 'dist', `${module}.d.ts`), 'utf8');
