@@ -6,7 +6,7 @@ export const RESTORE_SEEDS = { from: 4_294_500_000, to: 4_294_900_000 } as const
 const EVENTS = ['nothing', 'election', 'restart of all'] as const;
 
 export interface RestoreScenario {
-  /** What happens between two copies, besides writes. */
+  /** The event between two disk copies, in addition to writes. */
   readonly event: (typeof EVENTS)[number];
   readonly voters: number;
   /** The share of the appends that is lost after the restore. Heartbeats and reads then overtake them. */

@@ -18,7 +18,7 @@ export class RestoreDrill {
   readonly #scenario: RestoreScenario;
   readonly #random: Random;
   readonly #members: readonly RestoredMember[];
-  /** The members that have stopped for good. */
+  /** The members that have found a conflict and are not restarted. */
   readonly #stopped = new Set<RestoredMember>();
   #late: readonly RestoredMember[] = [];
   #appendLoss = 0;
