@@ -7,7 +7,7 @@ import { FatalError } from '../host/exit-codes.js';
 import type { Logger } from '../lib/logger.js';
 import type { Fatal } from '../node/fatal.js';
 import { LostEntriesError } from '../raft/log.js';
-import { type IdentityFile, type LogFault, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
+import { type IdentityFile, type LogFault, updateIdentity } from '../storage/data-dir/identity.js';
 import { StorageCorruptionError } from '../storage/storage-errors.js';
 
 export const OTHER_HISTORY_MESSAGE = [
@@ -24,9 +24,7 @@ export async function recordLogFault(file: IdentityFile, { cause, error }: Fatal
   if (cause !== 'otherHistory' && !hasLostEntries) return;
   if (!hasLostEntries) logger.error(OTHER_HISTORY_MESSAGE);
   try {
-    const identity = await readIdentity(file);
-    const logFault = hasLostEntries ? 'lostEntries' : 'otherHistory';
-    if (identity !== undefined) await writeIdentity(file, { ...identity, logFault });
+    await updateIdentity(file, { logFault: hasLostEntries ? 'lostEntries' : 'otherHistory' });
   } catch (failure) {
     logger.error('cannot record the fault in identity.json: do not start this member again', { error: failure });
   }

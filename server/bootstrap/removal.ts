@@ -1,6 +1,6 @@
 /** A removed member's log may lack its removal, so the identity file records it. The member then exits at every start. */
 import { FatalError } from '../host/exit-codes.js';
-import { type IdentityFile, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
+import { type IdentityFile, readIdentity, updateIdentity } from '../storage/data-dir/identity.js';
 
 export const REMOVED_MESSAGE = [
   'this member was removed from its cluster, and no longer serves its data, which is kept.',
@@ -17,7 +17,5 @@ export function isRemovedError(error: unknown): boolean {
 }
 
 export async function recordRemoval(file: IdentityFile): Promise<void> {
-  const identity = await readIdentity(file);
-  if (identity !== undefined && identity.isRemoved !== true)
-    await writeIdentity(file, { ...identity, isRemoved: true });
+  if ((await readIdentity(file))?.isRemoved !== true) await updateIdentity(file, { isRemoved: true });
 }

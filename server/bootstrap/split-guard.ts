@@ -16,9 +16,8 @@ import {
   hexId,
   type IdentityFile,
   type NamedPeer,
-  readIdentity,
   type StoredIdentity,
-  writeIdentity,
+  updateIdentity,
 } from '../storage/data-dir/identity.js';
 import type { PeerDeps } from './cluster-info.js';
 import { PeerProbes } from './peer-probes.js';
@@ -163,15 +162,12 @@ export class SplitGuard {
     this.#probes.forgetNamed();
     this.#guard = decision.kind === 'stop' ? { ...guard, conflict: decision.conflict } : undefined;
     // If the write fails, the stored guard remains, and the next start decides again.
-    this.#stored = this.#store().catch((error: unknown) => logger.error('cannot update identity.json', { error }));
+    this.#stored = updateIdentity(this.#deps.identityFile, { guard: this.#guard }).catch((error: unknown) =>
+      logger.error('cannot update identity.json', { error }),
+    );
     if (decision.kind === 'stop') return this.#errorOf(guard, decision.conflict);
     if (guard.members.length > 0) logger.info('the restored cluster is no longer provisional');
     return undefined;
-  }
-
-  async #store(): Promise<void> {
-    const { identityFile, identity } = this.#deps;
-    await writeIdentity(identityFile, { ...identity, ...(await readIdentity(identityFile)), guard: this.#guard });
   }
 
   #errorOf({ origin }: ClusterGuard, { clusterId, peerUrls }: ClusterConflict): FatalError {

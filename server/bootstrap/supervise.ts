@@ -32,26 +32,24 @@ export function supervise(
   const bounded = (work: Promise<unknown>, ms: number): Promise<unknown> =>
     isRealTime ? work : waitAtMost(systemClock, ms, work);
   let stopping: Promise<void> | undefined;
-  const stop = async (graceMs: number, fatal?: Fatal): Promise<void> => {
-    for (const task of [guard, missing, ...tasks, scrubber]) task.stop();
-    health.stop();
-    gate?.stop();
+  let faultRecorded: Promise<void> | undefined;
+  const stop = async (graceMs: number): Promise<void> => {
+    for (const task of [guard, missing, ...tasks, scrubber, health, gate]) task?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
     const drained = Promise.all([bounded(node.handOver(), graceMs), clients.stop(graceMs), tasksEnded()]);
-    // The guard writes the identity file too, so it must end first.
-    const recorded = guard.ended().then(() => fatal && recordLogFault(identityFile, fatal, logger));
-    await Promise.all([drained, recorded.then(() => recordIfRemoved(removed, drained, identityFile, logger))]);
+    await Promise.all([drained, guard.ended(), recordIfRemoved(removed, drained, identityFile, logger)]);
     try {
       await node.stop({ isGraceful: isRealTime });
     } finally {
+      await faultRecorded;
       certificates.close();
       page.stop();
       await probes.close();
     }
   };
-  const end = async (reason: ExitReason, fatal?: Fatal): Promise<void> => {
+  const end = async (reason: ExitReason): Promise<void> => {
     // The grace period lets the client that requested the removal receive its response.
-    stopping ??= stop(reason === 'removed' ? CLIENT_GRACE_MS : 0, fatal);
+    stopping ??= stop(reason === 'removed' ? CLIENT_GRACE_MS : 0);
     await stopping;
     if (reason === 'removed') await scaleDown.moveDataAside();
     done.resolve(reason);
@@ -64,7 +62,8 @@ export function supervise(
   void firstFatal([scrubber.corruption, corruption], node.fatal).then((fatal) => {
     const reason = exitReasonForFatal(fatal);
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
-    return end(reason, fatal);
+    faultRecorded = recordLogFault(identityFile, fatal, logger);
+    return end(reason);
   });
   scrubber.start();
   void guard.conflict.then(({ reason, message }) => {

@@ -152,6 +152,20 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
   return text === undefined ? undefined : parseIdentity(text);
 }
 
+/** The latest update of each file. */
+const updates = new WeakMap<IdentityFile, Promise<void>>();
+
+/** Changes fields of the stored identity, if there is one. Concurrent updates of a file run in order, so none is lost. */
+export function updateIdentity(file: IdentityFile, changes: Partial<StoredIdentity>): Promise<void> {
+  const apply = async (): Promise<void> => {
+    const identity = await readIdentity(file);
+    if (identity !== undefined) await writeIdentity(file, { ...identity, ...changes });
+  };
+  const update = updates.get(file)?.then(apply, apply) ?? apply();
+  updates.set(file, update);
+  return update;
+}
+
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
   const { clusterId, memberId, engine, phase, bootstrapDisks, isAlone, isRemoved, pendingRestore, guard } = identity;
   const content = {

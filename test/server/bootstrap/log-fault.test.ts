@@ -1,8 +1,12 @@
 import { expect, it } from 'vitest';
 import { InvariantError } from '../../../common/assert.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { checkLogFault, recordLogFault } from '../../../server/bootstrap/log-fault.js';
+import { recordRemoval } from '../../../server/bootstrap/removal.js';
+import { supervise } from '../../../server/bootstrap/supervise.js';
+import { systemClock } from '../../../server/lib/clock.js';
 import { silentLogger } from '../../../server/lib/logger.js';
-import { loopFailure } from '../../../server/node/fatal.js';
+import { type Fatal, loopFailure } from '../../../server/node/fatal.js';
 import { LostEntriesError, OtherHistoryError } from '../../../server/raft/log.js';
 import { MemoryIdentityFile, readIdentity } from '../../../server/storage/data-dir/identity.js';
 import { startFailure } from '../../../server/wiring/exit-mapping.js';
@@ -18,4 +22,44 @@ it.each([
   await recordLogFault(file, loopFailure(error), silentLogger);
   const started = readIdentity(file).then((identity) => checkLogFault(identity?.logFault));
   expect(await started.catch(startFailure)).toEqual(expected);
+});
+
+it('the identity file keeps both a log fault and a removal that are recorded concurrently', async () => {
+  const file = new MemoryIdentityFile(IDENTITY);
+  await Promise.all([
+    recordLogFault(file, loopFailure(new LostEntriesError(46, 5)), silentLogger),
+    recordRemoval(file),
+  ]);
+  expect(await readIdentity(file)).toMatchObject({ logFault: 'lostEntries', isRemoved: true });
+});
+
+it('a member records a log fault that it finds during a requested shutdown', async () => {
+  const identityFile = new MemoryIdentityFile(IDENTITY);
+  const fatal = createDeferred<Fatal>();
+  const never = new Promise(() => undefined);
+  const done = async () => undefined;
+  const services = {
+    node: {
+      fatal: fatal.promise,
+      stop: done,
+      handOver: async () => fatal.resolve(loopFailure(new LostEntriesError(46, 5))),
+    },
+    clients: { addresses: [], stop: done },
+    guard: { conflict: never, stop: done, ended: done },
+    missing: { stop: done },
+    health: { stop: done },
+    scaleDown: { leave: done },
+    removed: never,
+    tasks: [],
+    tasksEnded: done,
+  };
+  const context = {
+    certificates: { close: done },
+    probes: { urls: [], serve: done, close: done },
+    page: { measured: done, stop: done },
+    clock: systemClock,
+    logger: silentLogger,
+  };
+  await supervise(services as never, { identityFile, corruption: never } as never, context as never).stop();
+  expect(await readIdentity(identityFile)).toMatchObject({ logFault: 'lostEntries' });
 });
