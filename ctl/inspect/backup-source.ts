@@ -18,12 +18,10 @@ const PROBE = { key: Buffer.from('health'), countOnly: true };
 export async function chooseBackupSource(admin: Admin, timeout: number): Promise<BackupSource> {
   const readFromAny = (members: readonly MemberStatus[]): Promise<BackupSource | undefined> =>
     Promise.any(
-      members
-        .filter(({ leader }) => leader !== undefined)
-        .map(({ endpoint }) => admin.rpc.read(KVDefinition, 'range', PROBE, { endpoint, timeout })),
+      members.map(({ endpoint }) => admin.rpc.read(KVDefinition, 'range', PROBE, { endpoint, timeout })),
     ).catch(() => undefined);
   const first = await admin.maintenance.status();
-  if ((await readFromAny([first])) !== undefined) return first;
+  if (first.leader !== undefined && (await readFromAny([first])) !== undefined) return first;
   const results = await Promise.allSettled(
     admin.endpoints.map((endpoint) => admin.maintenance.status({ endpoint, timeout })),
   );
@@ -32,6 +30,7 @@ export async function chooseBackupSource(admin: Admin, timeout: number): Promise
     .filter(({ header }) => header.clusterId === first.header.clusterId)
     .toSorted((a, b) => Number(a.isLearner) - Number(b.isLearner) || b.raftAppliedIndex - a.raftAppliedIndex);
   const { endpoint } = members[0] ?? first;
+  // During an election, these reads wait for the new leader.
   return (await readFromAny(members)) ?? { endpoint, warning: await staleWarning(admin, endpoint, timeout) };
 }
 

@@ -18,6 +18,10 @@ it('a backup comes from a member that serves linearizable reads', async () => {
   expect(await choose({}, { isDown: true }, { isCurrent: true })).toEqual({ index: 2, warning: undefined });
 });
 
+it('a backup during an election has no warning if a leader then confirms the state', async () => {
+  expect(await choose({ isCurrent: true, status: { leader: 0n } })).toEqual({ index: 0, warning: undefined });
+});
+
 it('a backup without a quorum comes from the most advanced voter of the cluster, with a warning', async () => {
   const newest = { status: { raftAppliedIndex: 901n }, look: { leader: 0n, leaderSilenceMs: 40_000n } };
   const learner = { status: { raftAppliedIndex: 902n, isLearner: true } };
