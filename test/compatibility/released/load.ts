@@ -1,24 +1,30 @@
 /**
- * The workload of the rolling update test: writers, clients that contend for a lock, a long-held lock, and a watcher.
+ * The workload of the rolling update test: each client writes, contends for one lock and holds another. One watches.
  * No call may fail, and `check` compares the clients' results with the store.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect, fence, type Grant, put, revision, type Watch } from '@quorate/client';
+import type * as Sdk from '@quorate/client';
+import { type Client, type Grant, revision, type Watch } from '@quorate/client';
 import { expect } from 'vitest';
 import { until } from '../../harness/cluster.js';
 import { isNightly } from '../../harness/seed.js';
 
-const WRITERS = 3;
-const LOCKERS = 2;
 const WRITER = 'writer/';
 /** Long enough that no call times out on a busy machine. */
 const waitTimeoutMs = 120_000;
 /** The pause of each client between its operations in `throttledDuring`. */
 const throttleMs = 200;
 
+/** A client with the SDK that has created it. */
+interface Party {
+  readonly sdk: typeof Sdk;
+  readonly client: Client;
+  /** A lock that the client holds from start to end. */
+  readonly kept: Grant;
+}
+
 export class Load {
-  readonly #clients: readonly Client[];
-  readonly #kept: Grant;
+  readonly #parties: readonly Party[];
   /** The last acknowledged value of each writer. */
   readonly #written: number[] = [];
   /** The fencing tokens, in the order in which the lock was held. */
@@ -30,34 +36,32 @@ export class Load {
   #isOver = false;
   #isThrottled = false;
 
-  private constructor(clients: readonly Client[], kept: Grant, watch: Watch) {
-    this.#clients = clients;
-    this.#kept = kept;
+  private constructor(parties: readonly Party[], watch: Watch) {
+    this.#parties = parties;
     this.#watch = watch;
-    const client = (place: number): Client => {
-      const found = clients[place % clients.length];
-      if (found === undefined) throw new Error('a load without clients');
-      return found;
-    };
     this.#work = [
-      ...Array.from({ length: WRITERS }, (_, writer) => this.#write(client(writer), writer)),
-      ...Array.from({ length: LOCKERS }, (_, locker) => this.#incrementUnderLock(client(locker))),
+      ...parties.map(({ client }, writer) => this.#write(client, writer)),
+      ...parties.map((party) => this.#incrementUnderLock(party)),
       this.#follow(),
     ];
   }
 
-  static async start(endpoints: readonly string[]): Promise<Load> {
-    const options = { timeout: waitTimeoutMs, connectTimeout: waitTimeoutMs };
-    const clients = await Promise.all(endpoints.map(() => connect(endpoints, options)));
-    const [first] = clients;
-    if (first === undefined) throw new Error('a load needs endpoints');
-    const watch = first.watch({ prefix: WRITER }, { from: revision(1) });
-    return new Load(clients, await first.mutex('kept').acquire({ ttl: waitTimeoutMs }), watch);
+  /** Starts one client for each element of `sdks`. The first one also watches. */
+  static async start(endpoints: readonly string[], sdks: readonly (typeof Sdk)[]): Promise<Load> {
+    const parties = await Promise.all(
+      sdks.map(async (sdk, index) => {
+        const client = await sdk.connect(endpoints, { timeout: waitTimeoutMs, connectTimeout: waitTimeoutMs });
+        return { sdk, client, kept: await client.mutex(`kept-${index}`).acquire({ ttl: waitTimeoutMs }) };
+      }),
+    );
+    const [first] = parties;
+    if (first === undefined) throw new Error('a load needs an SDK');
+    return new Load(parties, first.client.watch({ prefix: WRITER }, { from: revision(1) }));
   }
 
   /** Resolves once every writer has written `writes` more values and the lock was acquired `turns` more times. */
   async more(writes: number, turns: number): Promise<void> {
-    const goals = Array.from({ length: WRITERS }, (_, writer) => (this.#written[writer] ?? 0) + writes);
+    const goals = this.#parties.map((_, writer) => (this.#written[writer] ?? 0) + writes);
     const tokens = this.#tokens.length + turns;
     const isReached = (): boolean =>
       goals.every((goal, writer) => (this.#written[writer] ?? 0) >= goal) && this.#tokens.length >= tokens;
@@ -84,17 +88,17 @@ export class Load {
     await until('the watch to see the last values', waitTimeoutMs, async () => isSeen() || undefined);
     this.#watch.close();
     await Promise.all(this.#work);
-    const [client] = this.#clients;
+    const client = this.#parties[0]?.client;
     for (const [writer, last] of this.#written.entries()) {
       const kv = await client?.kv.get(`${WRITER}${writer}`);
       expect(kv?.text()).toBe(String(last));
       // Each value was written exactly once.
       expect(kv?.version).toBe(last);
     }
-    this.#kept.assertHeld();
+    for (const { kept } of this.#parties) kept.assertHeld();
     for (const [turn, token] of this.#tokens.entries()) expect(token).toBeGreaterThan(this.#tokens[turn - 1] ?? 0);
     expect((await client?.kv.get('turns'))?.text()).toBe(String(this.#tokens.length));
-    await Promise.all(this.#clients.map((one) => one.close()));
+    await Promise.all(this.#parties.map((one) => one.client.close()));
   }
 
   async #write(client: Client, writer: number): Promise<void> {
@@ -106,7 +110,7 @@ export class Load {
   }
 
   /** Increments a counter under the lock. Two simultaneous holders would lose an increment. */
-  async #incrementUnderLock(client: Client): Promise<void> {
+  async #incrementUnderLock({ client, sdk }: Party): Promise<void> {
     while (!this.#isOver) {
       await client.mutex('turns').run(
         async (lock) => {
@@ -114,7 +118,7 @@ export class Load {
           await client
             .txn()
             .require(lock)
-            .then(put('turns', String(turns)), fence('mark', lock))
+            .then(sdk.put('turns', String(turns)), sdk.fence('mark', lock))
             .commit();
           this.#tokens.push(lock.token);
         },

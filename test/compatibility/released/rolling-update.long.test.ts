@@ -1,14 +1,15 @@
 /**
- * Upgrades a running cluster from each release to the current code and back, one member at a time, while clients write,
- * watch and hold locks. No call may fail. QUORATE_NIGHTLY=1 repeats this ten times.
+ * Upgrades a running cluster from each release to the current code and back, one member at a time, while clients of
+ * both SDKs write and hold locks. No call may fail. QUORATE_NIGHTLY=1 repeats this ten times.
  */
+import * as currentSdk from '@quorate/client';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type Cluster, withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer } from '../../harness/etcd.js';
 import { runs } from '../../harness/seed.js';
 import { runReleasedProgram } from './released-data.js';
 import { Load } from './load.js';
-import { buildRelease, needsHistory, RELEASES } from './old-release.js';
+import { buildRelease, needsHistory, releasedSdk, RELEASES } from './old-release.js';
 
 const buildTimeoutMs = 600_000;
 const times = runs({ always: 1, nightly: 10 });
@@ -18,14 +19,16 @@ describe.runIf(requirePeer('quorate') && needsHistory()).concurrent.each(RELEASE
   'a rolling upgrade from release %s',
   (release) => {
     let oldMain = '';
+    let oldSdk: typeof currentSdk;
     beforeAll(async () => {
       oldMain = await buildRelease(release);
+      oldSdk = await releasedSdk(release);
     }, buildTimeoutMs);
 
     it('loses no write and fails no request, and neither does the rollback', { timeout: timeoutMs }, async () => {
       await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
         const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-        const load = await Load.start(endpoints);
+        const load = await Load.start(endpoints, [currentSdk, oldSdk]);
         await load.more(10, 3);
         for (let time = 1; time <= times; time += 1) {
           await changeRelease(cluster, quorateMain, load);
