@@ -59,6 +59,17 @@ describe('the diagnostic report in a healthy cluster', () => {
     expect(ofFollower.peers.map(({ matchIndex }) => matchIndex)).toEqual([0, 0]);
   });
 
+  it('has no failed election when the term jumps after a restart of all members', async () => {
+    await start(3, { termFloor: 1_000 });
+    for (const id of cluster.ids) cluster.crash(id);
+    await cluster.startAll();
+    for (const { diagnosis } of cluster.running) diagnosis.start();
+    const leader = await cluster.untilLeader();
+    expect(leader.node.core.term).toBe(1_000);
+    expect(eventTexts(leader, 'election-begun')).toHaveLength(1);
+    expect(eventTexts(leader, 'election-failed')).toEqual([]);
+  });
+
   it('does not report idle followers as unreachable', async () => {
     await start(3);
     await cluster.clock.advance(30_000);

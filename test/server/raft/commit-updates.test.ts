@@ -55,3 +55,21 @@ test("a follower's ReadIndex request also brings its commit index up to date", (
   expect(commits(scenario)).toEqual([2, 2, 2]);
   expect(scenario.status(3n).appliedIndex).toBe(2);
 });
+
+test('the leader commits nothing on an acknowledgement beyond its log, which a restored 0.5.0 follower sends', () => {
+  const scenario = withDeferredCommit();
+  scenario.run('quiet propose 1 b');
+  const leader = scenario.cluster.raft(1n);
+  const response = {
+    type: 'appendResponse',
+    to: 1n,
+    term: leader.term,
+    accepted: true,
+    hintIndex: 0,
+    hintTerm: 0,
+  } as const;
+  for (const from of [2n, 3n]) leader.step({ ...response, from, index: 9 });
+  expect(leader.commitIndex).toBe(2);
+  scenario.run('quiet stabilize');
+  expect([leader.commitIndex, scenario.status(2n).lastIndex]).toEqual([3, 3]);
+});

@@ -4,6 +4,7 @@ import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Credentials } from '../../../../server/member/auth/auth-member.js';
 import { TokenSharing } from '../../../../server/member/auth/token-sharing.js';
 import { Tokens } from '../../../../server/member/auth/tokens.js';
+import { LargeResponses } from '../../../../server/rpc/watch/large-responses.js';
 import { nodeSecrets } from '../../../../server/secrets/node-secrets.js';
 import { type Caller, NOBODY } from '../../../../server/state/model/caller.js';
 import type { AuthChange } from '../../../../server/state/model/command.js';
@@ -11,6 +12,7 @@ import { keyQuery } from '../../../../server/state/key-query.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { put, txn } from '../../node/requests.js';
 import { acquire } from '../../state/grant-commands.js';
+import { StallingClient } from '../watch/small-heap.js';
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
@@ -343,6 +345,29 @@ describe("authorization from a member's local state", () => {
     // The password may have changed, so rejecting a login needs a leader.
     const wrong = { name: 'root', password: 'wrong', address: 'h:1' };
     expect(await codeOf(follower.auth.authenticate(wrong))).toBe('TIMEOUT');
+  });
+
+  it('denies a watch without a quorum, and then serves the next watch of the stream', async () => {
+    const { follower: member } = await startCluster();
+    const alice = await login(member, 'alice');
+    cluster.isolate(member.node.id);
+    const client = new StallingClient({ source: member.kv, member, large: new LargeResponses(member.process) }, alice);
+    client.watch('b');
+    await cluster.until(() => !client.isPaused);
+    client.watch('a1');
+    await cluster.until(() => client.responses.length === 2);
+    expect(client.responses).toMatchObject([
+      { canceled: true, cancelReason: expect.stringContaining('permission denied') },
+      { created: true, canceled: false },
+    ]);
+  });
+
+  it('gives a backup without a quorum only to root', async () => {
+    const { follower, root } = await startCluster();
+    const alice = await login(follower, 'alice');
+    cluster.isolate(follower.node.id);
+    expect(await codeOf(follower.kv.admin.openBackup({ caller: alice }))).toBe('PERMISSION_DENIED');
+    expect(await codeOf(follower.kv.admin.openBackup({ caller: root }))).toBe('done');
   });
 
   it('lets a user use a newly granted role on a follower immediately', async () => {

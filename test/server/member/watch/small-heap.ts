@@ -90,7 +90,7 @@ export class StallingClient {
   isReset = false;
   readProgress = 0;
 
-  constructor({ source, member, large }: SmallHeap) {
+  constructor({ source, member, large }: Pick<SmallHeap, 'source' | 'member' | 'large'>, caller = NOBODY) {
     const stream: MessageStream = {
       credentials: { token: undefined, address: () => 'here' } as unknown as MessageStream['credentials'],
       requiresLeader: false,
@@ -106,7 +106,8 @@ export class StallingClient {
     };
     this.call = new WatchCall(stream, {
       source,
-      caller: NOBODY,
+      caller,
+      auth: member.auth,
       clock: member.process,
       random: seededRandom(1),
       stats: { refused: () => undefined },
