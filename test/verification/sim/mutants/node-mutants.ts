@@ -61,7 +61,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     name: 'proposal matched by index alone',
     hazard:
       "A proposal gets the result of another leader's entry at the same index. " +
-      'The check that drops it after a term change is removed.',
+      'The checks of its term are removed.',
     replacements: [
       {
         file: 'node/apply/applier.ts',
@@ -84,6 +84,11 @@ export const NODE_MUTANTS: readonly Mutant[] = [
         file: 'node/propose/proposals.ts',
         find: "this.fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'a new leader overwrote the log entry'));",
         replace: 'continue;',
+      },
+      {
+        file: 'node/propose/proposals.ts',
+        find: "if (proposal.place.kind === 'waiting' || proposal.place.term !== term) return;",
+        replace: '',
       },
     ],
   },
