@@ -1,6 +1,6 @@
 /** A removed member's log may lack its removal, so the identity file records it. The member then exits at every start. */
 import { FatalError } from '../host/exit-codes.js';
-import { type IdentityFile, readIdentity, updateIdentity } from '../storage/data-dir/identity.js';
+import { type IdentityFile, updateIdentity } from '../storage/data-dir/identity.js';
 
 export const REMOVED_MESSAGE = [
   'this member was removed from its cluster, and no longer serves its data, which is kept.',
@@ -16,6 +16,6 @@ export function isRemovedError(error: unknown): boolean {
   return error instanceof FatalError && error.reason === 'removed';
 }
 
-export async function recordRemoval(file: IdentityFile): Promise<void> {
-  if ((await readIdentity(file))?.isRemoved !== true) await updateIdentity(file, { isRemoved: true });
+export function recordRemoval(file: IdentityFile): Promise<void> {
+  return updateIdentity(file, { isRemoved: true });
 }

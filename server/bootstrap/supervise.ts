@@ -2,7 +2,7 @@
 import { createDeferred } from '#common/deferred.js';
 import type { ExitReason } from '../host/exit-codes.js';
 import type { RunningServer } from '../host/running-server.js';
-import { systemClock, waitAtMost } from '../lib/clock.js';
+import { type Clock, systemClock, waitAtMost } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Fatal } from '../node/fatal.js';
 import { recordLogFault } from './log-fault.js';
@@ -27,19 +27,16 @@ export function supervise(
   const done = createDeferred<ExitReason>();
   probes.serve(page.measured(health));
   if (probes.urls.length + clients.addresses.length > 0) health.start();
-  // A test's clock may never advance, so a shutdown must not wait for its timers.
-  const isRealTime = clock === systemClock;
-  const bounded = (work: Promise<unknown>, ms: number): Promise<unknown> =>
-    isRealTime ? work : waitAtMost(systemClock, ms, work);
   let stopping: Promise<void> | undefined;
   let faultRecorded: Promise<void> | undefined;
   const stop = async (graceMs: number): Promise<void> => {
     for (const task of [guard, missing, ...tasks, scrubber, health, gate]) task?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
-    const drained = Promise.all([bounded(node.handOver(), graceMs), clients.stop(graceMs), tasksEnded()]);
+    const drained = Promise.all([bounded(clock, node.handOver(), graceMs), clients.stop(graceMs), tasksEnded()]);
     await Promise.all([drained, guard.ended(), recordIfRemoved(removed, drained, identityFile, logger)]);
     try {
-      await node.stop({ isGraceful: isRealTime });
+      await faultRecorded; // Stopping the node unlocks the data directory, and can reveal a fault itself.
+      await node.stop({ isGraceful: clock === systemClock });
     } finally {
       await faultRecorded;
       certificates.close();
@@ -55,7 +52,7 @@ export function supervise(
     done.resolve(reason);
   };
   const leave = async (): Promise<void> => {
-    const hasLeft = (await bounded(scaleDown.leave(), CLIENT_GRACE_MS)) === true;
+    const hasLeft = (await bounded(clock, scaleDown.leave(), CLIENT_GRACE_MS)) === true;
     await stop(CLIENT_GRACE_MS);
     if (hasLeft) await scaleDown.moveDataAside();
   };
@@ -71,8 +68,7 @@ export function supervise(
     return end(reason);
   });
   void removed.then(() => {
-    // This member was removed from the cluster. During a shutdown that is no error: the member removes itself when its
-    // StatefulSet is scaled down.
+    // A removal during a shutdown is no error: the member removes itself when its StatefulSet is scaled down.
     if (stopping !== undefined) return undefined;
     logger.error(REMOVED_MESSAGE);
     return end('removed');
@@ -92,6 +88,11 @@ export function supervise(
       done.resolve('stopped');
     },
   };
+}
+
+/** A test's clock may never advance, so a shutdown waits at most `ms` of real time for work on such a clock. */
+function bounded(clock: Clock, work: Promise<unknown>, ms: number): Promise<unknown> {
+  return clock === systemClock ? work : waitAtMost(systemClock, ms, work);
 }
 
 /** Resolves with the first fatal error only, because one corruption can fail a read and also stop the Raft node. */

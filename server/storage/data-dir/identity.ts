@@ -159,7 +159,9 @@ const updates = new WeakMap<IdentityFile, Promise<void>>();
 export function updateIdentity(file: IdentityFile, changes: Partial<StoredIdentity>): Promise<void> {
   const apply = async (): Promise<void> => {
     const identity = await readIdentity(file);
-    if (identity !== undefined) await writeIdentity(file, { ...identity, ...changes });
+    if (identity === undefined) return;
+    const isChanged = Object.entries(changes).some(([name, value]) => Reflect.get(identity, name) !== value);
+    if (isChanged) await writeIdentity(file, { ...identity, ...changes });
   };
   const update = updates.get(file)?.then(apply, apply) ?? apply();
   updates.set(file, update);

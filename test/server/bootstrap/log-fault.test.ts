@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { InvariantError } from '../../../common/assert.js';
 import { createDeferred } from '../../../common/deferred.js';
@@ -33,16 +34,20 @@ it('the identity file keeps both a log fault and a removal that are recorded con
   expect(await readIdentity(file)).toMatchObject({ logFault: 'lostEntries', isRemoved: true });
 });
 
-it('a member records a log fault that it finds during a requested shutdown', async () => {
+it.each(['handOver', 'stop'])('a member records a log fault that it finds in the shutdown step %s', async (step) => {
   const identityFile = new MemoryIdentityFile(IDENTITY);
+  const write = identityFile.write.bind(identityFile);
+  identityFile.write = (text) => nextTurn().then(() => write(text));
   const fatal = createDeferred<Fatal>();
   const never = new Promise(() => undefined);
   const done = async () => undefined;
   const services = {
     node: {
       fatal: fatal.promise,
-      stop: done,
-      handOver: async () => fatal.resolve(loopFailure(new LostEntriesError(46, 5))),
+      handOver: done,
+      // Stopping the node unlocks the data directory.
+      stop: async () => expect(await readIdentity(identityFile)).toMatchObject({ logFault: 'lostEntries' }),
+      [step]: () => nextTurn(fatal.resolve(loopFailure(new LostEntriesError(46, 5)))),
     },
     clients: { addresses: [], stop: done },
     guard: { conflict: never, stop: done, ended: done },
