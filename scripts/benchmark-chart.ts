@@ -3,7 +3,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 interface Dot {
-  readonly engine: string;
   readonly peer: string;
   readonly ratio: number;
 }
@@ -30,14 +29,14 @@ export function benchmarkChart(page: string): string {
     `<path d="M${xOf(tick)} ${TOP}V${bottom}" stroke="${tick === 1 ? '#222' : '#ddd'}"/>`,
     text(xOf(tick), TOP - 8, `${tick}×`, 'text-anchor="middle"'),
   ]);
-  const legend = [
-    ...Object.keys(COLORS).map((peer) => ({ label: peer, engine: 'RocksDB', peer })),
-    ...['RocksDB', 'classic-level'].map((engine) => ({ label: `on ${engine}`, engine, peer: '' })),
-  ].flatMap(({ label, ...dot }, place) => [circle(22 + place * 160, 44, dot), text(34 + place * 160, 48, label)]);
+  const legend = Object.keys(COLORS).flatMap((peer, place) => [
+    circle(22 + place * 160, 44, peer),
+    text(34 + place * 160, 48, peer),
+  ]);
   const body = rows.flatMap(({ label, dots }, place) => {
     const y = TOP + (place + 0.5) * ROW_HEIGHT;
     if (dots.length === 0) return [text(16, y + 4, label, 'font-weight="bold"')];
-    return [text(28, y + 4, label), ...dots.map((dot) => circle(xOf(dot.ratio), y, dot))];
+    return [text(28, y + 4, label), ...dots.map(({ ratio, peer }) => circle(xOf(ratio), y, peer))];
   });
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${bottom + 12}" font-family="sans-serif" font-size="13">`,
@@ -57,14 +56,14 @@ export function benchmarkChart(page: string): string {
 
 /** Returns the heading and the rows of a section's ratio table. */
 function rowsOf(section: string): readonly Row[] {
-  const table = /^\|.*RocksDB \/ etcd.*\n(\|.*\n)+/m.exec(section)?.[0];
+  const table = /^\|.*Quorate \/ etcd.*\n(\|.*\n)+/m.exec(section)?.[0];
   if (table === undefined) return [];
   const [titles = [], , ...loads] = table.trim().split('\n').map(cellsOf);
   const rows = loads.map(([label = '', ...cells]) => ({
     label,
     dots: cells.flatMap((cell, column) => {
-      const [engine = '', peer = ''] = titles[column + 1]?.split(' / ') ?? [];
-      return cell === '' ? [] : [{ engine, peer, ratio: Number.parseFloat(cell) }];
+      const [, peer = ''] = titles[column + 1]?.split(' / ') ?? [];
+      return cell === '' ? [] : [{ peer, ratio: Number.parseFloat(cell) }];
     }),
   }));
   const heading = section.slice(0, section.indexOf(' ('));
@@ -82,10 +81,8 @@ function xOf(ratio: number): number {
   return Math.round(LEFT + PIXELS_PER_DECADE * Math.log10(ratio / Math.min(...TICKS)));
 }
 
-function circle(x: number, y: number, { engine, peer }: Omit<Dot, 'ratio'>): string {
-  const color = COLORS[peer] ?? '#555';
-  const fill = engine === 'RocksDB' ? color : 'none';
-  return `<circle cx="${x}" cy="${y}" r="5" fill="${fill}" stroke="${color}" stroke-width="2"/>`;
+function circle(x: number, y: number, peer: string): string {
+  return `<circle cx="${x}" cy="${y}" r="6" fill="${COLORS[peer]}"/>`;
 }
 
 function text(x: number, y: number, content: string, attributes = ''): string {
