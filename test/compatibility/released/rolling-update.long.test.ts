@@ -15,7 +15,7 @@ const buildTimeoutMs = 600_000;
 const times = runs({ always: 1, nightly: 10 });
 const timeoutMs = 300_000 * times;
 
-describe.runIf(requirePeer('quorate') && needsHistory()).concurrent.each(RELEASES)(
+describe.runIf(requirePeer('quorate') && needsHistory()).each(RELEASES)(
   'a rolling upgrade from release %s',
   (release) => {
     let oldMain = '';
@@ -28,7 +28,7 @@ describe.runIf(requirePeer('quorate') && needsHistory()).concurrent.each(RELEASE
     it('loses no write and fails no request, and neither does the rollback', { timeout: timeoutMs }, async () => {
       await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
         const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-        const load = await Load.start(endpoints, [currentSdk, oldSdk]);
+        const load = await Load.start(endpoints, [currentSdk, oldSdk, currentSdk]);
         await load.more(10, 3);
         for (let time = 1; time <= times; time += 1) {
           await changeRelease(cluster, quorateMain, load);
