@@ -538,6 +538,16 @@ describe('read load balancing in an SDK session', () => {
     await Promise.all(calls);
   }
 
+  it('sends the highest seen revision with a session-consistent read', async () => {
+    const setup = await Setup.open();
+    const [{ revision: seen }] = await Promise.all([setup.put('k'), setup.clock.advance(10)]);
+    await read(setup, 3);
+    await read(setup, 3);
+    for (const { requests } of setup.cluster.members.values()) {
+      expect(requests.at(-1)?.request?.value).toMatchObject({ consistency: { value: { seenRevision: BigInt(seen) } } });
+    }
+  });
+
   it('spreads session-consistent reads over all members', async () => {
     const setup = await Setup.open();
     await read(setup, 3);

@@ -183,7 +183,8 @@ describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level
       await expect(finish(lock, { timeout: 300 })).rejects.toMatchObject({ outcome: 'unknown' });
       expect([lock.state, lock.signal.aborted]).toEqual(['released', true]);
       cluster.network.fault = () => 'none';
-      expect((await mutex.acquire({ timeout: 5_000 })).token).toBe(lock.token + 1);
+      const next = await mutex.acquire({ timeout: 5_000 }).catch((error: unknown) => error);
+      expect(next).toMatchObject({ token: lock.token + 1 });
     });
   }
 

@@ -297,6 +297,25 @@ describe('installing a snapshot on a follower', () => {
     expect(watching.revisions().length).toBe(122);
   });
 
+  it('does not serve events from before the snapshot as later revisions', async () => {
+    const { cluster, leader, behind, installs } = await laggard();
+    // A member caches recent events only while it has a watcher.
+    new Watching(behind.kv).create(everything());
+    await putMany(cluster, leader, 10);
+    await cluster.quiet();
+    await fallBehind(cluster, leader, behind);
+    cluster.heal();
+    await cluster.quiet();
+    const { header } = await cluster.run(leader.kv.put(put('later', '1')));
+    await cluster.quiet();
+    const watching = new Watching(behind.kv);
+    watching.create(everything(header.revision));
+    await cluster.clock.advance(100);
+    const next = await cluster.run(leader.kv.put(put('later', '2')));
+    await cluster.quiet();
+    expect([installs(), watching.revisions()]).toEqual([1, [header.revision, next.header.revision]]);
+  });
+
   it('cancels watchers whose next revision is compacted in the snapshot', async () => {
     const { cluster, leader, behind, installs } = await laggard();
     const watching = new Watching(behind.kv);
