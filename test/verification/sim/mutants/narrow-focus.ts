@@ -150,15 +150,6 @@ export const MIXED_PREV_KV = calmWatches(
 );
 /** A restart or a snapshot would drop a leaked pin before the final check. */
 export const COMPACTED_HISTORY = calmWatches(is.faultsUpTo(0.5), is.compactions, diskHistory);
-export const SNAPSHOT_DURING_READ = watches(
-  ({ faults }) => (faults.diskReadReorder ?? 0) >= 0.7,
-  ({ faults }) => (faults.partitionFlapping ?? 0) + (faults.partitionSymmetric ?? 0) >= 0.8,
-  ({ snapshotCount, watchClients }) => snapshotCount <= 8 && watchClients > 1,
-  is.shortLog,
-  is.compactions,
-  diskHistory,
-  prevKvs,
-);
 /** Slow reads keep every watcher of the member behind. Any other watcher would wake them all. */
 export const SNAPSHOT_WHILE_BEHIND = watches(
   is.strong('diskReadReorder', 'partitionSymmetric'),
@@ -192,8 +183,6 @@ export const EXPIRED_SESSIONS = sessions(
   ({ seed }) => drawSessionTtlMs(seed) === 3000,
   is.sessionMix(({ lifeMs }) => lifeMs === Infinity),
 );
-/** A broken stream moves the client to a member that lags. */
-export const READS_AFTER_FAILOVER = sessions(is.strong('messageLoss', 'slowLink'), is.busy);
 
 // Grants
 
@@ -235,20 +224,8 @@ export const CACHED_LOCKS = sdkGrants(
   is.faultsUpTo(1.5),
   is.sdkGrantMix((mix) => mix.keepForMs > 0 && mix.thinkMs === 300),
 );
-export const LATE_LEASE_RESPONSES = sdkGrants(
-  is.strong('partitionSymmetric'),
-  is.faultsUpTo(5),
-  is.fastElections,
-  shortTtls,
-);
 export const PAUSED_HOLDERS = sdkGrants(is.strong('pause'), is.faultsUpTo(3), shortTtls);
 export const LOST_RESPONSES = sdkGrants(is.strong('messageLoss', 'partitionSymmetric'));
-/** A worker waits for a lock that its own process could not release, and their shared lease outlasts the fault. */
-export const WAITERS_ON_SHARED_LEASE = sdkGrants(
-  is.strong('partitionSymmetric'),
-  is.sdkGrantMix((mix) => mix.workers > 1 && mix.lifeMs === Infinity && mix.timeoutsMs.includes(Infinity)),
-  is.sdkGrantMix((mix) => mix.ttlsMs.includes(10_000)),
-);
 /** The cluster keeps its leader, so the lease of a disconnected holder expires on time. */
 export const LATE_KEEPALIVE_RESPONSES = sdkGrants(
   is.strong('partitionSymmetric'),

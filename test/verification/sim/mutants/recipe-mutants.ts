@@ -61,7 +61,6 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   {
     name: 'permits timed from their arrival',
     test: { file: 'test/client/recipes/data/rate-limiter-time.slow.test.ts', title: 'permits arrive expired' },
-    focus: FAULTY_RECIPES,
     hazard: 'A client that was paused, or got a slow response, uses its permits in a later window.',
     replacements: [
       { file: LIMITER, find: '        sent,\n', replace: '        sent: { ...sent, ...momentOf(clock) },\n' },

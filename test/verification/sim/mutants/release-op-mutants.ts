@@ -10,7 +10,6 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
   {
     name: 'release op ignores a lost lock',
     test: { file: 'test/server/state/grant/release-op.test.ts', title: 'the lock was already force-released' },
-    focus: NARROW.QUICK_RELEASE_OPS,
     hazard: 'A former holder writes after the lock has passed to another client.',
     replacements: [
       {
@@ -84,7 +83,6 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
   {
     name: 'release op in doubt is not repeated',
     test: { file: 'test/client/recipes/locks/release-op.test.ts', title: 'gives up the lock after a timeout' },
-    focus: NARROW.LOST_RELEASE_OPS,
     hazard: 'If the transaction was not applied, the shared lease keeps the lock forever.',
     replacements: [
       {

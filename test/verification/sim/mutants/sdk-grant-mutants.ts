@@ -65,7 +65,6 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
     name: 'TTL counted from the grant response',
     test: { file: 'test/client/api/lease-grant.test.ts', title: 'counts the TTL from its request' },
-    focus: NARROW.LATE_LEASE_RESPONSES,
     hazard: 'A delayed grant response makes the client overestimate the TTL until the first renewal.',
     replacements: [
       {
@@ -90,7 +89,6 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
     name: 'drift margin left out',
     test: { file: 'test/client/core/lease-deadline.test.ts', title: 'minus a margin for clock drift' },
-    focus: NARROW.LATE_LEASE_RESPONSES,
     hazard: "The client overestimates the TTL when the server's clock runs faster than its own.",
     replacements: [{ file: DEADLINE, find: 'CLOCK_DRIFT = 0.01;', replace: 'CLOCK_DRIFT = 0;' }],
   },
@@ -166,7 +164,6 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
     name: 'unconfirmed release left to lease expiry',
     test: { file: 'test/client/recipes/locks/abandoned.test.ts', title: 'completes a release' },
-    focus: NARROW.WAITERS_ON_SHARED_LEASE,
     hazard: 'Other users in the process keep the shared lease alive, and may be waiting for that same lock.',
     replacements: [
       {

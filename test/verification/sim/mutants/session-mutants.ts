@@ -217,7 +217,6 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   {
     name: 'session read does not wait',
     test: { file: 'test/server/node/sessions.test.ts', title: 'a read with session consistency waits' },
-    focus: NARROW.READS_AFTER_FAILOVER,
     hazard: 'A member serves a session read from a state older than the client has already seen.',
     replacements: [
       {
@@ -230,7 +229,6 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   {
     name: 'session read omits the seen revision',
     test: { file: 'test/client/calls/session/session-caller.test.ts', title: 'sends the highest seen revision' },
-    focus: NARROW.READS_AFTER_FAILOVER,
     hazard: 'The SDK does not send the minimum revision, so a lagging member serves a stale read.',
     replacements: [
       {

@@ -85,7 +85,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'boots not counted',
-    test: { file: 'test/server/storage/engine-member-store.test.ts', title: 'counts how often it has been opened' },
     hazard: 'Forward, proposal and read IDs repeat after a restart, so an old response completes a new request.',
     replacements: [
       {

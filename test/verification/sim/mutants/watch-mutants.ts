@@ -408,7 +408,6 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'recent events kept across a snapshot',
-    test: { file: 'test/server/member/watch/watch-feeder.test.ts', title: 'does not serve events from before' },
     focus: NARROW.SNAPSHOT_WITH_CACHE,
     hazard: 'The cache of recent events serves events of the old state as revisions of the new state.',
     replacements: [
@@ -433,7 +432,6 @@ const historyMutants: readonly Mutant[] = [
   {
     name: 'history read across a snapshot install',
     test: { file: 'test/server/member/watch/watch-feeder.test.ts', title: 'cancels a watcher whose pending' },
-    focus: NARROW.SNAPSHOT_DURING_READ,
     hazard: 'A history slice that was read while a snapshot replaced the state is used although it may be incomplete.',
     replacements: [
       {

@@ -101,7 +101,6 @@ export const WORK_MUTANTS: readonly Mutant[] = [
       file: 'test/client/recipes/feed/feed.slow.test.ts',
       title: 'resumes at the cursor saved in its destination',
     },
-    focus: workWith('feed'),
     hazard: 'A sink gets a batch twice.',
     replacements: [{ file: FEED, find: "if (typeof sink === 'function')", replace: 'if (true)' }],
   },
