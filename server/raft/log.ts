@@ -9,10 +9,14 @@
  * Only entries that are committed and stable are applied, so the state on disk never runs ahead of the log on disk.
  */
 import { assert, InvariantError } from '#common/assert.js';
+import { WireWriter } from '../lib/wire-writer.js';
 import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.js';
 
 /** The bytes added to each entry's data size when it is counted against Raft's size limits. */
 export const ENTRY_OVERHEAD_BYTES = 32;
+
+/** The log copies the data of an entry that fills less than this share of its buffer. */
+const BUFFER_SHARE_MIN = 0.9;
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
@@ -54,10 +58,12 @@ export class RaftLog {
   #stableIndex: LogIndex;
   #handedIndex: LogIndex;
   #outstanding: OutstandingSave[] = [];
+  /** Its blocks hold only consecutive entries, so trimming frees them. */
+  readonly #copies = new WireWriter();
 
   constructor(init: LogInit) {
     this.#start = { term: init.start.term, index: init.start.index };
-    this.#entries = [...init.entries];
+    this.#entries = init.entries.map((entry) => this.#compact(entry));
     for (const entry of this.#entries) this.#bytes += entryBytes(entry);
     this.#commitIndex = init.commitIndex;
     this.#appliedIndex = init.appliedIndex;
@@ -129,8 +135,20 @@ export class RaftLog {
   append(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1, 'append leaves a gap', { index: entry.index, last: this.lastIndex });
     assert(entry.term >= this.lastTerm, 'log terms fall', { term: entry.term, last: this.lastTerm });
-    this.#entries.push(entry);
+    this.#entries.push(this.#compact(entry));
     this.#bytes += entryBytes(entry);
+  }
+
+  /**
+   * Returns an equal entry that keeps about its own size in memory. Decoded data is a view into a socket read or a block
+   * of the Buffer pool, and would keep that whole block alive until the log is trimmed.
+   */
+  #compact(entry: Entry): Entry {
+    const { data } = entry;
+    if (data.length >= data.buffer.byteLength * BUFFER_SHARE_MIN) return entry;
+    this.#copies.begin(data.length);
+    this.#copies.raw(data);
+    return { ...entry, data: this.#copies.take() };
   }
 
   /** Removes every entry after `index`. A conflict with a committed entry means corruption, and fails an assertion. */

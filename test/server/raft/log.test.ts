@@ -327,3 +327,34 @@ describe('RaftLog trim and restore', () => {
     },
   );
 });
+
+describe('the memory of a RaftLog', () => {
+  const COUNT = 200;
+  /** Returns entries whose data are views into separate blocks, like those that arrive between other traffic. */
+  const sparse = (bytes: number): Entry[] =>
+    Array.from({ length: COUNT }, (_, place) => ({
+      ...entry(1, place + 1),
+      data: Buffer.alloc(65_536, place).subarray(100, 100 + bytes),
+    }));
+
+  describe.each(['appended', 'loaded'])('with %s entries', (origin) => {
+    test.each([0, 30, 5_000, 40_000])('is about their size if each has %i bytes of a larger block', (bytes) => {
+      const entries = sparse(bytes);
+      const start = { index: 0, term: 0 };
+      const log = new RaftLog({ start, entries: origin === 'loaded' ? entries : [], commitIndex: 0, appliedIndex: 0 });
+      if (origin === 'appended') for (const each of entries) log.append(each);
+
+      const kept = log.slice(1, Infinity).map(({ data }) => data);
+      expect(Buffer.concat(kept).equals(Buffer.concat(entries.map(({ data }) => data)))).toBe(true);
+      const blocks = [...new Set(kept.map(({ buffer }) => buffer))];
+      expect(blocks.reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThanOrEqual(COUNT * bytes + 65_536);
+    });
+  });
+
+  test('has no second copy of an entry that almost fills its buffer', () => {
+    const log = logOf([]);
+    const data = Buffer.alloc(100_000).subarray(50);
+    log.append({ ...entry(1, 1), data });
+    expect(log.slice(1, Infinity)[0]?.data).toBe(data);
+  });
+});
