@@ -14,6 +14,7 @@ it.runIf(needsHistory()).each([
   [2, '4933b45a'],
   [1, 'bbed14d6'],
   [1, '260883ee'],
+  [1, '1e92becd'],
 ] as const)(
   'three members, %i of them of release %s, bootstrap one cluster, which keeps its ID when each changes its release',
   { timeout: 600_000 },

@@ -4,6 +4,7 @@
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { connect } from '@quorate/client';
@@ -104,8 +105,8 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
   (release) => {
     // The gate runs every case only for the last release, so that its running time grows little with each release.
     const isAbridged = process.env['QUORATE_GATE'] === '1' && release !== RELEASES.at(-1);
-    // Release 260883ee changed no format, so it has only one sample of a single member.
-    const backedUp = release === '260883ee' ? 'one-rocksdb' : 'one-classic';
+    // A release that changed no format has only one sample of a single member.
+    const backedUp = existsSync(releasedFile(release, 'one-classic.tgz')) ? 'one-classic' : 'one-rocksdb';
 
     /** Replaces `untilServing`, which reads without logging in, because most of these stores have authentication enabled. */
     const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
@@ -128,8 +129,11 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       return { keys: kvs.length, revision: header.revision, kvsSha256, clusterId };
     }
 
-    const recorded = async (archive: string) =>
-      JSON.parse(await readFile(releasedFile(release, `${archive}.json`), 'utf8'));
+    /** Returns what the release reported for an archive, without the Raft term, which each start raises. */
+    async function recorded(archive: string) {
+      const { term: _term, ...content } = JSON.parse(await readFile(releasedFile(release, `${archive}.json`), 'utf8'));
+      return content;
+    }
 
     async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read'): Promise<void> {
       const endpoints = specs.map(({ endpoint }) => endpoint);

@@ -24,6 +24,7 @@ const PEER_PORTS: Readonly<Record<Release, number>> = {
   '4933b45a': 31_510,
   bbed14d6: 31_610,
   '260883ee': 31_710,
+  '1e92becd': 31_810,
 };
 
 /** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */

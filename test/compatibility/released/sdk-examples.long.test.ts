@@ -13,6 +13,7 @@ const EXAMPLES_MIN: Readonly<Record<Release, number>> = {
   '4933b45a': 7,
   bbed14d6: 11,
   '260883ee': 6,
+  '1e92becd': 1,
 };
 
 async function examplesOf(release: Release): Promise<readonly DocBlock[]> {
