@@ -1,15 +1,16 @@
 /**
  * Records when the store had which revision, for compaction by age and to report the age of history and of stuck work.
  * The samples are saved, so that a member that restarts more often than the retention period still knows their age.
+ * Ages count only the time in which the member ran. Only the wall clock could measure the rest, and it can be wrong at boot.
  */
 import { countLeading } from '../../lib/binary-search.js';
-import { type Clock, wallTimeOf } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { PeriodicTask } from '../periodic-task.js';
 
-/** The store had reached `revision` at the Unix time `wallTimeMs`. */
+/** The store had reached `revision` at least `ageMs` before the sample was saved. */
 export interface RevisionTime {
-  readonly wallTimeMs: number;
+  readonly ageMs: number;
   readonly revision: number;
 }
 
@@ -45,7 +46,6 @@ export class RevisionTimes extends PeriodicTask {
   /** Oldest first, with rising revisions. */
   #samples: Sample[];
   #added = 0;
-  #isSaved = true;
   #saveAt = -Infinity;
   #saveMs = SAMPLE_MS;
 
@@ -53,11 +53,10 @@ export class RevisionTimes extends PeriodicTask {
     super(deps.clock, () => SAMPLE_MS);
     const { node, clock, saved } = deps;
     const now = clock.now();
-    const wallTime = clock.wallTime();
     this.#deps = deps;
     this.#samples = (saved?.loaded ?? [])
       .filter(({ revision }) => revision <= node.machine.revision)
-      .map(({ wallTimeMs, revision }) => ({ at: now - Math.max(0, wallTime - wallTimeMs), revision }));
+      .map(({ ageMs, revision }) => ({ at: now - ageMs, revision }));
     this.check();
   }
 
@@ -79,20 +78,24 @@ export class RevisionTimes extends PeriodicTask {
     return this.ageOf(this.#deps.node.machine.compactedRevision);
   }
 
+  override stop(): void {
+    super.stop();
+    this.#save(this.#deps.clock.now());
+  }
+
   protected check(): void {
-    const { node, clock, saved } = this.#deps;
+    const { node, clock } = this.#deps;
     const { revision } = node.machine;
     const now = clock.now();
     if (revision > (this.#samples.at(-1)?.revision ?? 0)) {
       this.#samples.push({ at: now, revision });
-      this.#isSaved = false;
       if (this.#added++ % THINNED_EVERY === 0) this.#thin(now);
     }
-    if (this.#isSaved || now < this.#saveAt) return;
-    saved?.save(
-      this.#samples.map((sample) => ({ wallTimeMs: wallTimeOf(sample.at, clock), revision: sample.revision })),
-    );
-    this.#isSaved = true;
+    if (now >= this.#saveAt) this.#save(now);
+  }
+
+  #save(now: number): void {
+    this.#deps.saved?.save(this.#samples.map(({ at, revision }) => ({ ageMs: now - at, revision })));
     this.#saveAt = now + this.#saveMs;
     this.#saveMs = Math.min(2 * this.#saveMs, SAVE_MS_MAX);
   }

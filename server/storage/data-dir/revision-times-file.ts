@@ -1,17 +1,20 @@
 /**
  * The file `revision-times`, from which a restarted member knows the age of its history. Its first line is the cluster ID,
- * and each further line has a Unix time in milliseconds and the revision at that time.
+ * the second is the Unix time of the save in milliseconds, and each further line has a time and the revision at that time.
+ * Only the differences between the times are used. Releases before 0.7.0 omit the second line, and read absolute times.
  * If it is lost or damaged, the member keeps its history for one more retention period.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 
 const FILE_NAME = 'revision-times';
-const LINE = /^(\d{1,15}) (\d{1,16})\n/gm;
+const SAVED_LINE = /^saved (\d{1,15})\n/m;
+const LINE = /^(-?\d{1,15}) (\d{1,16})\n/gm;
 
 interface RevisionTime {
-  readonly wallTimeMs: number;
+  readonly ageMs: number;
   readonly revision: number;
 }
 
@@ -25,26 +28,32 @@ export class RevisionTimesFile {
     private readonly path: string,
     private readonly heading: string,
     private readonly logger: Logger,
+    private readonly clock: Pick<Clock, 'wallTime'>,
   ) {}
 
-  static async open(dataDir: string, clusterId: bigint, logger: Logger): Promise<RevisionTimesFile> {
+  static async open(
+    dataDir: string,
+    clusterId: bigint,
+    logger: Logger,
+    clock: Pick<Clock, 'wallTime'>,
+  ): Promise<RevisionTimesFile> {
     const path = join(dataDir, FILE_NAME);
     const heading = `cluster ${clusterId.toString(16)}\n`;
     const text = await readFile(path, 'utf8').catch(() => '');
-    const samples = [...text.matchAll(LINE)].map(([, ms, revision]) => ({
-      wallTimeMs: Number(ms),
-      revision: Number(revision),
-    }));
+    const lines = [...text.matchAll(LINE)];
+    const savedAt = Number((SAVED_LINE.exec(text) ?? lines.at(-1))?.[1]);
+    const samples = lines.map(([, ms, revision]) => ({ ageMs: savedAt - Number(ms), revision: Number(revision) }));
     const isValid = text.startsWith(heading) && samples.every((sample, at) => follows(sample, samples[at - 1]));
-    return new RevisionTimesFile(isValid ? samples : [], path, heading, logger);
+    return new RevisionTimesFile(isValid ? samples : [], path, heading, logger, clock);
   }
 
   /** Starts to replace the file, unless the previous write is still in progress. */
   save(samples: readonly RevisionTime[]): void {
     if (this.#isSaving) return;
     this.#isSaving = true;
-    const lines = samples.map(({ wallTimeMs, revision }) => `${Math.ceil(wallTimeMs)} ${revision}\n`);
-    this.#saving = this.#write(this.heading + lines.join(''));
+    const savedAt = Math.ceil(this.clock.wallTime());
+    const lines = samples.map(({ ageMs, revision }) => `${savedAt - Math.floor(ageMs)} ${revision}\n`);
+    this.#saving = this.#write(`${this.heading}saved ${savedAt}\n${lines.join('')}`);
   }
 
   /** Resolves when no write is in progress. */
@@ -66,5 +75,5 @@ export class RevisionTimesFile {
 }
 
 function follows(sample: RevisionTime, before: RevisionTime | undefined): boolean {
-  return before === undefined || (sample.wallTimeMs >= before.wallTimeMs && sample.revision > before.revision);
+  return sample.ageMs >= 0 && sample.ageMs <= (before?.ageMs ?? Infinity) && sample.revision > (before?.revision ?? 0);
 }

@@ -9,6 +9,12 @@ import { VirtualClock } from '../../node/virtual-clock.js';
 
 const HOUR = 3_600_000;
 
+async function temporaryFolder(): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-revision-times-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  return folder;
+}
+
 describe('RevisionTimes (samples that map time to revisions)', () => {
   it('covers a day with under 600 samples, and estimates the age of the oldest revision within 4 %', async () => {
     const clock = new VirtualClock();
@@ -42,12 +48,11 @@ describe('RevisionTimes (samples that map time to revisions)', () => {
     expect(times.historyMs).toBe(0);
   });
 
-  it('does not report a revision as old based on a saved sample whose time or revision lies in the future', () => {
+  it('does not report a revision as old based on a saved sample whose revision lies in the future', () => {
     const clock = new VirtualClock();
     const loaded = [
-      { wallTimeMs: clock.wallTime() - 3 * HOUR, revision: 10 },
-      { wallTimeMs: clock.wallTime() - 2 * HOUR, revision: 999 },
-      { wallTimeMs: clock.wallTime() + HOUR, revision: 20 },
+      { ageMs: 3 * HOUR, revision: 10 },
+      { ageMs: 2 * HOUR, revision: 999 },
     ];
     const node = { machine: { revision: 30, compactedRevision: -1 } };
     const times = new RevisionTimes({ node, clock, saved: { loaded, save: () => undefined } });
@@ -55,12 +60,46 @@ describe('RevisionTimes (samples that map time to revisions)', () => {
   });
 });
 
+describe('the age of history after a restart', () => {
+  /** Returns a function that runs a member for `ms` with a wall clock that is off by `offsetMs`, always on one folder. */
+  async function member() {
+    const folder = await temporaryFolder();
+    const machine = { revision: 1, compactedRevision: -1 };
+    let elapsedMs = 0;
+    return async (ms: number, { offsetMs = 0, crashes = false } = {}) => {
+      const clock = new VirtualClock();
+      const origin = 1_800_000_000_000 + elapsedMs + offsetMs - clock.now();
+      clock.wallTime = () => origin + clock.now();
+      const saved = await RevisionTimesFile.open(folder, 7n, silentLogger, clock);
+      const times = new RevisionTimes({ node: { machine }, clock, saved });
+      times.start();
+      for (let passed = 0; passed < ms; passed += 1_000) await saved.saved().then(() => clock.advance(1_000));
+      await saved.saved();
+      if (!crashes) times.stop();
+      await saved.saved();
+      elapsedMs += ms;
+      return times.ageOf(1);
+    };
+  }
+
+  it.each([120, -120])('is correct during and after a boot whose clock is off by %i hours', async (hours) => {
+    const run = await member();
+    await run(20_000);
+    expect([await run(20_000, { offsetMs: hours * HOUR }), await run(20_000)]).toEqual([40_000, 60_000]);
+  });
+
+  it('includes the time without writes, except the last minute before a crash', async () => {
+    const run = await member();
+    await run(300_000, { crashes: true });
+    expect(await run(0)).toBeGreaterThanOrEqual(240_000);
+  });
+});
+
 describe('the file that records when revisions were written', () => {
   it('returns what was saved, unless the file is damaged or belongs to another cluster', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'quorate-revision-times-'));
-    onTestFinished(() => rm(folder, { recursive: true }));
-    const open = (clusterId = 7n) => RevisionTimesFile.open(folder, clusterId, silentLogger);
-    const samples = [1, 2].map((n) => ({ wallTimeMs: 1_700_000_000_000 + n, revision: 10 * n }));
+    const folder = await temporaryFolder();
+    const open = (clusterId = 7n) => RevisionTimesFile.open(folder, clusterId, silentLogger, new VirtualClock());
+    const samples = [1, 2].map((n) => ({ ageMs: 5 - n, revision: 10 * n }));
     const file = await open();
     expect(file.loaded).toEqual([]);
     file.save(samples);
@@ -72,5 +111,15 @@ describe('the file that records when revisions were written', () => {
     expect((await open()).loaded).toEqual(samples.slice(0, 1));
     await writeFile(path, `${text}1 30\n`);
     expect((await open()).loaded).toEqual([]);
+  });
+
+  it('counts the ages from the newest sample in a file of release 0.6.0', async () => {
+    const folder = await temporaryFolder();
+    await writeFile(join(folder, 'revision-times'), 'cluster 7\n1700000000000 10\n1700000005000 20\n');
+    const { loaded } = await RevisionTimesFile.open(folder, 7n, silentLogger, new VirtualClock());
+    expect(loaded).toEqual([
+      { ageMs: 5_000, revision: 10 },
+      { ageMs: 0, revision: 20 },
+    ]);
   });
 });
