@@ -37,7 +37,7 @@ image: { digest: 'sha256:${'0'.repeat(64)}' }
 imagePullSecrets: [{ name: registry }]
 persistence: { storageClass: fast, accessMode: ReadWriteOncePod, whenDeleted: Delete }
 service: { type: LoadBalancer, annotations: { example.com/internal: 'true' } }
-tls: { clientSecret: quorate-clients, peerSecret: quorate-members, extraClientPort: 2382 }
+tls: { clientSecret: quorate-clients, peerSecret: quorate-members, extraClientPort: 2382, peerAllowedCommonNames: [members] }
 networkPolicy: { clients: [{ namespaceSelector: { matchLabels: { team: billing } } }] }
 nodeSelector: { disk: nvme }
 tolerations: [{ key: dedicated, operator: Exists, effect: NoSchedule }]
@@ -253,7 +253,7 @@ async function renderKind(kind: string, values: string, chart = ownChart): Promi
 
 describe.skipIf(tools === undefined)('the Helm chart', () => {
   it('uses defaults for values added since the first release, which helm upgrade --reuse-values omits', async () => {
-    const added = `smallRevisions selectorName commonLabels
+    const added = `smallRevisions selectorName commonLabels tls.peerAllowedCommonNames
       fullnameOverride clusterDomain helperResources tls.certManager auth restore podLabels podSecurityContext
       securityContext platformAssignsIds extraVolumes extraVolumeMounts prometheusRule.backupOnly`.split(/\s+/);
     const without = (keys: string[]) => [...added, ...keys].flatMap((key) => ['--set', `${key}=null`]);
@@ -266,6 +266,16 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
   it('starts members with --small-revisions if smallRevisions is set', async () => {
     const { template } = await setOf(ownChart, '--set', 'smallRevisions=true');
     expect(configOf(...startedAs('quorate-0', template.spec.containers[0])).smallRevisions).toBe(true);
+  });
+
+  it('restricts the peer port to tls.peerAllowedCommonNames, and rejects a list that cannot work', async () => {
+    const names = ['--set', 'tls.peerAllowedCommonNames={a: b,c}'];
+    const { template } = await setOf(ownChart, ...names, '--set', 'tls.peerSecret=members');
+    expect(template.spec.containers[0].args).toContain('--peer-cert-allowed-cn=a: b,c');
+    await expect(render(ownChart, ...names)).rejects.toThrow('needs tls.peerSecret');
+    await expect(render(ownChart, ...names, '--set', 'tls.certManager.enabled=true')).rejects.toThrow(
+      'must include quorate',
+    );
   });
 
   it('configures quoratectl inside the member pods to log in with the root password', async () => {

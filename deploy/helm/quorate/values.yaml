@@ -50,6 +50,9 @@ tls:
   extraClientPort: 0 # a second client port with TLS, in the pods and both Services; 0 disables it
   keepPlaintext: false # port 2379 stays without TLS and without client certificates
   peerSecret: "" # peer port; the certificate must be valid for *.NAME-headless
+  # The peer port accepts only certificates with one of these common names (--peer-cert-allowed-cn). Empty accepts any.
+  # Set it unless the CA of peerSecret signs only peer certificates: otherwise a client can act as a member.
+  peerAllowedCommonNames: []
   # Requests a certificate from cert-manager for each port that has no Secret above, as NAME-client-tls and NAME-peer-tls.
   # The peer port always gets its own CA, so that no client certificate is valid there.
   certManager:

@@ -72,8 +72,9 @@ export class Installation {
 
   /** Issues the two certificates and creates their Secrets. `clientNames` are those of the client port. */
   async createCertificates(clientNames: readonly string[]): Promise<void> {
-    const authority = (this.#authority = new Authority());
+    this.#authority = new Authority();
     for (const [folder, names] of [['clients', clientNames] as const, ['members', ['*.quorate-headless']] as const]) {
+      const authority = folder === 'clients' ? this.#authority : new Authority('peers');
       const { cert, key } = authority.issue(folder, { san: names.map((name) => `DNS:${name}`).join() });
       this.write(`${folder}/tls.crt`, cert);
       this.write(`${folder}/tls.key`, key);

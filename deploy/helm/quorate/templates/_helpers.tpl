@@ -69,6 +69,19 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
+{{/* The common names that the peer port accepts, separated by commas, or empty. */}}
+{{- define "quorate.peerAllowedCommonNames" -}}
+{{- with (.Values.tls).peerAllowedCommonNames }}
+  {{- $name := include "quorate.fullname" $ }}
+  {{- if not (include "quorate.peerSecret" $) }}
+    {{- fail "tls.peerAllowedCommonNames needs tls.peerSecret or tls.certManager.enabled" }}
+  {{- else if not (or $.Values.tls.peerSecret (has $name .)) }}
+    {{- fail (printf "tls.peerAllowedCommonNames must include %s, the common name of the certificate from cert-manager" $name) }}
+  {{- end }}
+  {{- join "," . }}
+{{- end }}
+{{- end -}}
+
 {{/* Number of the second client port, which always uses TLS, or empty. */}}
 {{- define "quorate.extraClientPort" -}}
 {{- $port := (.Values.tls).extraClientPort | default 0 | int }}

@@ -99,6 +99,9 @@ spec:
             - --peer-key-file=/etc/quorate/peer/tls.key
             - --peer-trusted-ca-file=/etc/quorate/peer/ca.crt
             {{- end }}
+            {{- with include "quorate.peerAllowedCommonNames" . }}
+            - {{ print "--peer-cert-allowed-cn=" . | quote }}
+            {{- end }}
             {{- if (.Values.auth).rootPasswordSecret }}
             # Not a variable, so that the 0.1.0 image fails instead of running without authentication.
             - --initial-root-password-file=/etc/quorate/root/password
