@@ -73,6 +73,8 @@ export interface MemberReport {
   /** Number of watchers that have not yet received all events. */
   readonly watchersBehind: number;
   readonly warnings: readonly string[];
+  /** Risks in a setup that works, such as memory use near the container's limit. Empty up to release 0.6.0. */
+  readonly advisories?: readonly Readonly<Record<'code' | 'problem' | 'effect' | 'advice', string>>[];
   /**
    * Totals per method since startup. `failed` counts only failures that the cluster caused. `ms` is the total latency
    * of the `timed` requests, which exclude streams and blocking calls.

@@ -9,7 +9,7 @@ import {
   termOf,
 } from '../inspect/doctor/cluster-view.js';
 import { formatConclusion, runChecks } from '../inspect/doctor/conclusion.js';
-import type { Finding, Level } from '../inspect/doctor/finding.js';
+import { countWarnings, type Finding, type Level } from '../inspect/doctor/finding.js';
 import { collectClusterView } from '../inspect/doctor/collect.js';
 import { UNDIALABLE } from '../inspect/doctor/quorum.js';
 import { retentionText } from '../inspect/doctor/space.js';
@@ -82,7 +82,7 @@ function statusColumns({ members }: ClusterView): readonly Column<MemberView>[] 
 /** Prints the conclusion, all findings and the evidence, in a form that can be pasted into a ticket. */
 export const doctor: Command = async (call) => {
   const { view, findings, conclusion, headline, exit } = await diagnose(call, true);
-  const isStrictFailure = call.opts.has('strict') && findings.some(({ level }) => level === 'warning');
+  const isStrictFailure = call.opts.has('strict') && countWarnings(findings) > 0;
   return {
     json: { conclusion, findings, members: view.members.map(memberJson) },
     items: findings,

@@ -80,7 +80,9 @@ export const healthCommands: readonly CommandSpec[] = [
     args: '',
     summary: 'diagnose problems and suggest fixes; exit code 1 if one is critical',
     details: 'Prints a conclusion, the findings and the evidence, ready for a ticket. Works without a leader.',
-    options: [{ name: 'strict', summary: 'exit with code 1 also for a warning, such as stuck work' }],
+    options: [
+      { name: 'strict', summary: 'exit with code 1 also for a warning, such as stuck work, but not for an advisory' },
+    ],
     isRepeatable: true,
     load: async () => (await import('../commands/diagnosis.js')).doctor,
   },

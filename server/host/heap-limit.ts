@@ -2,6 +2,7 @@
 import { totalmem } from 'node:os';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
+import type { Advisory } from '../lib/advisory.js';
 
 const MIB = 1024 * 1024;
 /** The young generation takes three times the size of a semi-space. */
@@ -10,6 +11,8 @@ export const SEMI_SPACES = 3;
 export const OFF_HEAP_MIB = 190;
 /** The smallest recommended memory limit of a container. */
 const CONTAINER_MIB_MIN = 512;
+/** The share of the container's limit from which the RSS is reported. A full member takes up to 87 % of 512 MiB. */
+const RSS_SHARE_MAX = 0.9;
 
 export interface HeapSettings {
   /** V8's limit for both generations. */
@@ -59,6 +62,29 @@ export function containerWarning(heapBytes: number, containerBytes: number): str
   // The image's heap grows with the container, so the plain sum could cause the same warning again.
   const remedy = `raise the limit to at least ${Math.max(heap + OFF_HEAP_MIB, CONTAINER_MIB_MIN)} MiB`;
   return `${problem}: ${remedy}${container < CONTAINER_MIB_MIN ? '' : ', or lower --max-old-space-size of Node.js'}`;
+}
+
+/** Reports an RSS near the container's memory limit. The memory budget counts only the heap, so no alarm covers it. */
+export function memoryAdvisories(): readonly Advisory[] {
+  const [rssBytes, limitBytes] = [residentBytes(), process.constrainedMemory() || Infinity];
+  if (rssBytes < limitBytes * RSS_SHARE_MAX) return [];
+  return [
+    {
+      code: 'memory-near-limit',
+      problem: `the RSS is ${Math.round(rssBytes / MIB)} MiB, and the container's limit is ${Math.round(limitBytes / MIB)} MiB`,
+      effect: 'at the limit, the member is OOM-killed',
+      advice: 'raise the memory limit, or lower --max-old-space-size of Node.js. Restart one member at a time',
+    },
+  ];
+}
+
+/** Returns 0 if the RSS cannot be read, as in a process that has no file descriptor left. */
+function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return 0;
+  }
 }
 
 /**

@@ -14,12 +14,15 @@ import { messageOf } from '../lib/quorate-error.js';
 import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } from './certificate-problems.js';
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
 import { ownCertificateWarnings, type Port } from './own-certificate.js';
+import type { SelfSignedFiles } from './self-signed.js';
 import { dialSettings, type TlsSettings } from './tls-settings.js';
 
 export interface CertificatesDeps {
   readonly settings: TlsSettings;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Renews the files with auto-TLS. */
+  readonly generated?: SelfSignedFiles | undefined;
 }
 
 const POLL_MS = 1_000;
@@ -54,7 +57,7 @@ export class Certificates {
     this.#polledFingerprint = this.#loadedFingerprint;
     this.#credentials = this.#read();
     const settings = dialSettings(deps.settings);
-    this.#dialing = settings && new Certificates({ ...deps, settings });
+    this.#dialing = settings && new Certificates({ ...deps, settings, generated: undefined });
     this.#warnOfExpiry();
     this.#schedulePoll();
   }
@@ -65,7 +68,7 @@ export class Certificates {
 
   /** When this member's first certificate chain expires, in Unix milliseconds. Undefined without a certificate. */
   get endsAt(): number | undefined {
-    const { firstToExpire } = this.#credentials;
+    const firstToExpire = this.#firstToExpire();
     const ends = [firstToExpire && expiryOf(firstToExpire), this.#dialing?.endsAt].flatMap((end) => end ?? []);
     return ends.length === 0 ? undefined : Math.min(...ends);
   }
@@ -117,6 +120,13 @@ export class Certificates {
     this.#onChange.clear();
   }
 
+  /** A generated certificate that is still valid counts as renewed as soon as it has a successor. */
+  #firstToExpire(): X509Certificate | undefined {
+    const { certificate, generations, firstToExpire } = this.#credentials;
+    const isRenewed = generations.length > 1 && dateProblem(certificate, this.#deps.clock.wallTime()) === undefined;
+    return isRenewed ? generations.at(-1) : firstToExpire;
+  }
+
   #read(): Credentials {
     const credentials = readCredentials(this.settings);
     const { caWarning } = credentials;
@@ -129,6 +139,7 @@ export class Certificates {
   }
 
   async #poll(): Promise<void> {
+    await this.#deps.generated?.renew(this.#credentials);
     const fingerprint = (await Promise.all(tlsFiles.map((file) => fileFingerprint(this.settings[file])))).join();
     if (this.#isClosed) return;
     // Reload only once the files are unchanged between two polls: they may still be being written.
@@ -193,7 +204,8 @@ export class Certificates {
   /** Logs, once a day, that the certificate or one of its CAs expires soon, has expired or is not valid yet. */
   #warnOfExpiry(): void {
     const { clock, logger } = this.#deps;
-    const { certificate, firstToExpire } = this.#credentials;
+    const { certificate } = this.#credentials;
+    const firstToExpire = this.#firstToExpire();
     if (certificate === undefined || firstToExpire === undefined) return;
     const now = clock.wallTime();
     // If the member's own certificate is expired or not yet valid, report it rather than a CA: the operator can fix it.

@@ -11,6 +11,12 @@ export interface Credentials {
   readonly context: SecureContext;
   /** This member's own certificate. */
   readonly certificate: X509Certificate | undefined;
+  /** The certificates that this member presents, starting with `certificate`. */
+  readonly chain: readonly X509Certificate[];
+  /** `certificate` and, with auto-TLS, its predecessors and successors in the same file, in the order of expiry. */
+  readonly generations: readonly X509Certificate[];
+  /** The trusted CA certificates. */
+  readonly authorities: readonly X509Certificate[];
   /** The first to expire among `certificate` and its CAs in the configured PEM files. The chain expires with it. */
   readonly firstToExpire: X509Certificate | undefined;
   readonly revoked: ReadonlySet<string>;
@@ -61,8 +67,14 @@ export function readCredentials(settings: TlsSettings): Credentials {
   });
   const ca = read('trustedCaFile', readCertificates);
   const revoked = read('crlFile', revokedSerials) ?? new Set<string>();
+  const [, ...others] = cert?.all ?? [];
+  const renewals = others.filter((one) => settings.isSelfSigned && certificate && hasSameKey(one, certificate));
+  const chain = cert?.all.filter((one) => !renewals.includes(one)) ?? [];
+  const generations = [...chain.slice(0, 1), ...renewals].toSorted(byExpiry);
+  const authorities = ca?.all ?? [];
   const options: SecureContextOptions = {
-    ...(cert !== undefined && key !== undefined && { cert: cert.pem, key }),
+    ...(cert !== undefined &&
+      key !== undefined && { cert: renewals.length === 0 ? cert.pem : chain.map(String).join(''), key }),
     ...(ca !== undefined && { ca: ca.pem, allowPartialTrustChain: true }),
     ...(settings.ciphers !== '' && { ciphers: settings.ciphers }),
     minVersion: settings.minVersion,
@@ -70,11 +82,10 @@ export function readCredentials(settings: TlsSettings): Credentials {
     // Disable session tickets: a resumed session skips the certificate, which may have been revoked since.
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
-  const firstToExpire =
-    certificate &&
-    chainOf(certificate, [...(cert?.all ?? []), ...(ca?.all ?? [])]).toSorted((a, b) => expiryOf(a) - expiryOf(b))[0];
+  const firstToExpire = certificate && chainOf(certificate, [...chain, ...authorities]).toSorted(byExpiry)[0];
   const caWarning = ca && trustAnchorWarning(ca);
-  return { options, context: contextOf(options, settings), certificate, firstToExpire, revoked, caWarning };
+  const context = contextOf(options, settings);
+  return { options, context, certificate, chain, generations, authorities, firstToExpire, revoked, caWarning };
 }
 
 /** Returns the certificate's expiry time in Unix milliseconds. */
@@ -82,8 +93,18 @@ export function expiryOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
+function byExpiry(a: X509Certificate, b: X509Certificate): number {
+  return expiryOf(a) - expiryOf(b);
+}
+
+/** Compares the encoded keys, because `KeyObject.equals` can leave an OpenSSL error behind if their types differ. */
+export function hasSameKey(a: X509Certificate, b: X509Certificate): boolean {
+  const encoding = { type: 'spki', format: 'der' } as const;
+  return a.publicKey.export(encoding).equals(b.publicKey.export(encoding));
+}
+
 /** Returns the certificate and its issuers. Among renewals of one CA, it picks the last to expire. */
-function chainOf(certificate: X509Certificate, known: readonly X509Certificate[]): readonly X509Certificate[] {
+export function chainOf(certificate: X509Certificate, known: readonly X509Certificate[]): readonly X509Certificate[] {
   if (isIssuedBy(certificate, certificate)) return [certificate];
   const authorities = known.filter((one) => isIssuedBy(certificate, one));
   const [newest] = authorities.toSorted((a, b) => expiryOf(b) - expiryOf(a));

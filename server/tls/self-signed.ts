@@ -1,57 +1,139 @@
 /** Generates the self-signed certificates of `--auto-tls` and `--peer-auto-tls`, which give encryption without a CA. */
-import { generateKeyPair, randomBytes } from 'node:crypto';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { createPublicKey, generateKeyPair, randomBytes, sign } from 'node:crypto';
+import { mkdir, open, readFile, rename, stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { expiryOf, readCredentials } from './credentials.js';
+import type { Clock } from '../lib/clock.js';
+import type { Logger } from '../lib/logger.js';
+import { messageOf } from '../lib/quorate-error.js';
+import { type Credentials, expiryOf, readCredentials } from './credentials.js';
+import { canReuseKey, planRenewal, type RenewalPlan } from './renewal.js';
 import type { TlsSettings } from './tls-settings.js';
 
-export interface SelfSignedOptions {
+export interface SelfSignedDeps {
+  readonly settings: TlsSettings;
   /** The DNS names and IP addresses to put in the certificate. */
   readonly hosts: readonly string[];
   readonly validYears: number;
-  readonly wallTime: number;
+  /** Whether other processes may verify the certificate with a copy of its file. */
+  readonly isVerified: boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
 }
 
-const YEAR_MS = 365 * 86_400_000;
+const DAY_MS = 86_400_000;
+const YEAR_MS = 365 * DAY_MS;
+const RETRY_MS = 60_000;
 const DNS_NAME = 2;
 const IP_ADDRESS = 7;
 
-/** Generates a certificate and key, unless usable, unexpired files exist. Returns true if it generated them. */
-export async function ensureSelfSigned(settings: TlsSettings, options: SelfSignedOptions): Promise<boolean> {
-  if (isUsable(settings, options.wallTime)) return false;
-  const { cert, key } = await selfSigned(options);
-  await mkdir(dirname(settings.certFile), { recursive: true, mode: 0o700 });
-  await writeFile(settings.keyFile, key, { mode: 0o600 });
-  await writeFile(settings.certFile, cert, { mode: 0o600 });
-  return true;
-}
+/** Writes the generated certificate and key of one port. `Certificates` loads them like any other files. */
+export class SelfSignedFiles {
+  readonly #deps: SelfSignedDeps;
+  #retryAt = -Infinity;
 
-function isUsable(settings: TlsSettings, wallTime: number): boolean {
-  try {
-    const { certificate } = readCredentials(settings);
-    return certificate !== undefined && expiryOf(certificate) > wallTime;
-  } catch {
-    return false;
+  constructor(deps: SelfSignedDeps) {
+    this.#deps = deps;
+  }
+
+  /** Creates or renews the files at startup. Rejects only if there are no usable files and none can be written. */
+  async ensure(): Promise<void> {
+    const stored = this.#read();
+    await (stored === undefined ? this.#write(['new'], undefined) : this.renew(stored));
+  }
+
+  /** Renews the files if `loaded` is due. A failure, as on a full disk, is logged, and a later call retries. */
+  async renew(loaded: Credentials): Promise<void> {
+    const { settings, isVerified, clock, logger } = this.#deps;
+    if (clock.now() < this.#retryAt || planRenewal(loaded, isVerified, clock.wallTime()) === undefined) return;
+    try {
+      // The files can be newer than the loaded certificate.
+      const stored = this.#read();
+      const plan = stored === undefined ? (['new'] as const) : planRenewal(stored, isVerified, clock.wallTime());
+      if (plan !== undefined) await this.#write(plan, stored);
+    } catch (error) {
+      this.#retryAt = clock.now() + RETRY_MS;
+      logger.error('cannot renew the self-signed certificate', {
+        certFile: settings.certFile,
+        reason: messageOf(error),
+      });
+    }
+  }
+
+  /** Returns undefined for a missing or corrupt pair. An I/O error or a bad CA file is no reason to replace the key. */
+  #read(): Credentials | undefined {
+    try {
+      return readCredentials({ ...this.#deps.settings, trustedCaFile: '', crlFile: '' });
+    } catch (error) {
+      const { syscall, code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+      if (syscall !== undefined && code !== 'ENOENT') throw error;
+      return undefined;
+    }
+  }
+
+  async #write(plan: RenewalPlan, stored: Credentials | undefined): Promise<void> {
+    const { settings, hosts, validYears, clock, logger } = this.#deps;
+    const { certFile, keyFile } = settings;
+    if (!plan.includes('new')) return replaceFile(certFile, plan.map(String).join(''));
+    // With the same key, a renewal replaces one file, and so is atomic.
+    const keepsKey = stored?.generations.every(canReuseKey) === true;
+    const key = keepsKey ? await readFile(keyFile, 'utf8') : await generateKey();
+    // A certificate outlasts its predecessors even if the clock is behind.
+    const latest = stored?.generations.at(-1);
+    const minimumEnd = latest === undefined ? 0 : expiryOf(latest) + DAY_MS;
+    const created = await selfSigned(key, hosts, Math.max(clock.wallTime() + validYears * YEAR_MS, minimumEnd));
+    if (!keepsKey) {
+      await mkdir(dirname(certFile), { recursive: true, mode: 0o700 });
+      await replaceFile(keyFile, key);
+    }
+    await replaceFile(
+      certFile,
+      keepsKey ? plan.map((one) => (one === 'new' ? created : one.toString())).join('') : created,
+    );
+    logger.info('generated a self-signed certificate', { certFile, hosts });
   }
 }
 
-async function selfSigned({ hosts, validYears, wallTime }: SelfSignedOptions) {
-  const { publicKey, privateKey } = await promisify(generateKeyPair)('rsa', {
-    modulusLength: 2048,
-    publicKeyEncoding: { type: 'spki', format: 'pem' },
-    privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
-  });
+/** Replaces a file atomically. It keeps the mode and group, with which an operator may have given clients access. */
+async function replaceFile(path: string, content: string): Promise<void> {
+  const previous = await stat(path).catch(() => undefined);
+  const file = await open(`${path}.tmp`, 'w', 0o600);
+  try {
+    await file.writeFile(content);
+    if (previous !== undefined) {
+      // Only root can assign a group that this process is not in.
+      await file.chown(-1, previous.gid).catch(() => undefined);
+      await file.chmod(previous.mode);
+    }
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await rename(`${path}.tmp`, path);
+}
+
+async function generateKey(): Promise<string> {
+  const { privateKey } = await promisify(generateKeyPair)('rsa', { modulusLength: 2048 });
+  return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+}
+
+async function selfSigned(privateKey: string, hosts: readonly string[], endsAt: number): Promise<string> {
+  const publicKey = createPublicKey(privateKey).export({ type: 'spki', format: 'pem' }).toString();
   // Loaded lazily: node-forge is slow to load and is needed only here.
   const { default: forge } = await import('node-forge');
   const certificate = forge.pki.createCertificate();
   certificate.publicKey = forge.pki.publicKeyFromPem(publicKey);
   // The leading 01 keeps the DER integer positive.
   certificate.serialNumber = `01${randomBytes(15).toString('hex')}`;
-  certificate.validity.notBefore = new Date(wallTime);
-  certificate.validity.notAfter = new Date(wallTime + validYears * YEAR_MS);
-  const name = [{ name: 'organizationName', value: 'quorate' }];
+  // A start date from a clock that is ahead would make the certificate invalid for all other machines.
+  certificate.validity.notBefore = new Date(0);
+  certificate.validity.notAfter = new Date(endsAt);
+  // OpenSSL finds a trusted certificate by its subject, so the subjects in one file must differ.
+  const name = [
+    { name: 'organizationName', value: 'quorate' },
+    { name: 'serialNumber', value: certificate.serialNumber },
+  ];
   certificate.setSubject(name);
   certificate.setIssuer(name);
   certificate.setExtensions([
@@ -65,6 +147,9 @@ async function selfSigned({ hosts, validYears, wallTime }: SelfSignedOptions) {
       ),
     },
   ]);
-  certificate.sign(forge.pki.privateKeyFromPem(privateKey), forge.md.sha256.create());
-  return { cert: forge.pki.certificateToPem(certificate), key: privateKey };
+  // OpenSSL computes the signature, because node-forge's RSA in JavaScript would block a running member's event loop.
+  const signed = (): Buffer => Buffer.from(forge.asn1.toDer(certificate.tbsCertificate).getBytes(), 'binary');
+  const signer = { sign: (): string => sign('sha256', signed(), privateKey).toString('binary') };
+  certificate.sign({ ...forge.pki.privateKeyFromPem(privateKey), ...signer }, forge.md.sha256.create());
+  return forge.pki.certificateToPem(certificate);
 }

@@ -1,11 +1,14 @@
 /** Loads the TLS certificates of the client and peer ports. */
 import type { ServerConfig } from '../config/config.js';
-import { systemClock } from '../lib/clock.js';
+import type { Advisory } from '../lib/advisory.js';
+import { type Clock, systemClock } from '../lib/clock.js';
 import { type EndpointUrl, isSecure, isWildcard } from '../lib/endpoint-url.js';
 import type { Logger } from '../lib/logger.js';
 import { openDataDirectory } from '../storage/data-dir/data-directory.js';
 import { Certificates } from '../tls/certificates.js';
-import { ensureSelfSigned } from '../tls/self-signed.js';
+import { peerTrustAdvisory } from '../tls/peer-trust.js';
+import { renewalAdvisory } from '../tls/renewal.js';
+import { SelfSignedFiles } from '../tls/self-signed.js';
 import { hasTls, type TlsSettings } from '../tls/tls-settings.js';
 
 /** The certificates of each port; undefined for a port without TLS. */
@@ -13,41 +16,81 @@ export interface PortCertificates {
   /** Used on the client port and on the metrics port. */
   readonly client: Certificates | undefined;
   readonly peer: Certificates | undefined;
+  advisories(): readonly Advisory[];
   close(): void;
 }
 
 /** Loads the certificates and starts polling their files. If it rejects (CertificateError), no polling continues. */
-export async function openCertificates(config: ServerConfig, logger: Logger): Promise<PortCertificates> {
+export async function openCertificates(
+  config: ServerConfig,
+  logger: Logger,
+  clock: Clock = systemClock,
+): Promise<PortCertificates> {
   const { clientTls, peerTls } = config;
   const forClients = [...config.listenClientUrls, ...(config.listenClientHttpUrls ?? []), ...config.listenMetricsUrls];
   const forPeers = [...config.listenPeerUrls, ...config.initialAdvertisePeerUrls];
   const isForClients = forClients.some(isSecure);
   const advertised = [...config.advertiseClientUrls, ...(config.shortClientUrls ?? [])];
-  if (isForClients) await generateSelfSigned(clientTls, [...forClients, ...advertised], config, logger);
-  await generateSelfSigned(peerTls, forPeers, config, logger);
-  const open = (settings: TlsSettings): Certificates => new Certificates({ settings, clock: systemClock, logger });
-  const client = isForClients ? open(clientTls) : undefined;
+  const generate = async (
+    settings: TlsSettings,
+    served: readonly EndpointUrl[],
+    isVerified: boolean,
+  ): Promise<SelfSignedFiles | undefined> => {
+    if (!settings.isSelfSigned) return undefined;
+    // Open the data directory first, so that it is created with the right mode and its own checks.
+    await openDataDirectory(config.dataDir);
+    const named = served.filter((endpoint) => !isWildcard(endpoint)).map(({ host }) => host);
+    const hosts = [...new Set(['localhost', ...named])];
+    const files = new SelfSignedFiles({
+      settings,
+      hosts,
+      validYears: config.selfSignedYears,
+      isVerified,
+      clock,
+      logger,
+    });
+    await files.ensure();
+    return files;
+  };
+  const clientFiles = isForClients ? await generate(clientTls, [...forClients, ...advertised], true) : undefined;
+  const peerFiles = await generate(peerTls, forPeers, peerTls.requiresCallerCert);
+  const open = (settings: TlsSettings, generated: SelfSignedFiles | undefined): Certificates =>
+    new Certificates({ settings, generated, clock, logger });
+  const client = isForClients ? open(clientTls, clientFiles) : undefined;
   try {
-    const peer = hasTls(peerTls) ? open(peerTls) : undefined;
-    return { client, peer, close: () => [client, peer].forEach((certificates) => certificates?.close()) };
+    const peer = hasTls(peerTls) ? open(peerTls, peerFiles) : undefined;
+    const advisories = watchAdvisories(client, config.listenPeerUrls.some(isSecure) ? peer : undefined, clock, logger);
+    return { client, peer, advisories, close: () => [client, peer].forEach((certificates) => certificates?.close()) };
   } catch (error) {
     client?.close();
     throw error;
   }
 }
 
-/** Generates a self-signed certificate if auto-TLS is on and there is no valid one. */
-async function generateSelfSigned(
-  settings: TlsSettings,
-  served: readonly EndpointUrl[],
-  { dataDir, selfSignedYears: validYears }: ServerConfig,
+/** Logs the new advisories now and after each reload. Returns a function that lists the current ones. */
+function watchAdvisories(
+  client: Certificates | undefined,
+  peer: Certificates | undefined,
+  clock: Clock,
   logger: Logger,
-): Promise<void> {
-  if (!settings.isSelfSigned) return;
-  // Open the data directory first, so that it is created with the right mode and its own checks.
-  await openDataDirectory(dataDir);
-  const named = served.filter((endpoint) => !isWildcard(endpoint)).map(({ host }) => host);
-  const hosts = [...new Set(['localhost', ...named])];
-  const isNew = await ensureSelfSigned(settings, { hosts, validYears, wallTime: systemClock.wallTime() });
-  if (isNew) logger.info('generated a self-signed certificate', { certFile: settings.certFile, hosts });
+): PortCertificates['advisories'] {
+  const ports = [client, peer].filter((port) => port !== undefined);
+  // Cached, because the check verifies signatures.
+  let peerTrust: Advisory | undefined;
+  let logged: readonly string[] = [];
+  const advisories = (): readonly Advisory[] => {
+    const renewals = ports.map(({ current, settings }) =>
+      renewalAdvisory(current, settings.certFile, clock.wallTime()),
+    );
+    return [peerTrust, ...renewals].filter((advisory) => advisory !== undefined);
+  };
+  const update = (): void => {
+    peerTrust = client && peer && peerTrustAdvisory(client, peer);
+    const texts = advisories().map(({ problem, effect, advice }) => `${problem}, so ${effect}: ${advice}`);
+    for (const text of texts) if (!logged.includes(text)) logger.warn(text);
+    logged = texts;
+  };
+  update();
+  for (const port of ports) port.onChange(update);
+  return advisories;
 }

@@ -1,6 +1,7 @@
 /** Connects the diagnosis service to the parts of the member that it reports on. */
 import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
+import { memoryAdvisories } from '../host/heap-limit.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
 import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.js';
@@ -43,6 +44,7 @@ export function createDiagnosis(
     hotPrefixes: () => member.hotPrefixes,
     problemOf: (peer) => transport.problemOf(peer),
     failedChecks,
+    advisories: () => [...certificates.advisories(), ...memoryAdvisories()],
     warnings: () => {
       const isEnabled = node.machine.auth.isEnabled || isEnablingAuth();
       const hasPassword = (config.initialRootPasswordFile ?? '') !== '' || config.readInitialRootPassword !== undefined;

@@ -51,6 +51,7 @@ async function startMember(folder: string, firstPort: number, index: number): Pr
     `--listen-client-urls=${url(index)}`,
     `--listen-peer-urls=${url(3 + index)}`,
     `--initial-cluster=m1=${url(3)},m2=${url(4)},m3=${url(5)}`,
+    '--peer-cert-allowed-cn=m1,m2,m3',
     ...files.flatMap(([flag, file]) => ['', 'peer-'].map((port) => `--${port}${flag}-file=${join(folder, file)}`)),
   ];
   const member = await startProcess({ command: process.execPath, args, logFile: join(folder, `${name}.log`) });

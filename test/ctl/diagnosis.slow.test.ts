@@ -54,6 +54,15 @@ it('quoratectl doctor reports the stuck work that the leader knows, as the alert
   expect(output).toContain('4 partitions of orders');
 });
 
+it('quoratectl doctor --strict prints an advisory once, and keeps its conclusion and exit code', async () => {
+  const look = { advisories: [{ code: 'risk', problem: 'a problem', effect: 'an effect', advice: 'set --flag' }] };
+  members = await FakeMembers.start(three({ a: { look }, c: { look } }));
+  const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '' };
+  const { code, output } = await runCtl(['doctor', '--strict'], { environment });
+  expect(output).toMatch(/^Healthy: .*\n\n1\. warning: a, c: a problem\n.*an effect\n.*set --flag\n\nMember status/);
+  expect(code).toBe(0);
+});
+
 describe('quoratectl top', () => {
   const total = (name: string, ended: bigint, ms: number, more = {}) => ({ name, ended, timed: ended, ms, ...more });
   const busy = three({

@@ -5,11 +5,12 @@ import { join } from 'node:path';
 import { Client, credentials } from '@grpc/grpc-js';
 import { LeaseDefinition, LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
 import { DiagnosisDefinition, type LookResponse, MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { connect as connectSdk } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
+import { runCtl } from '../ctl/fake-host.js';
 import { freePort } from '../harness/ports.js';
 import { encodeMessage } from '../../server/rpc/framing/codec.js';
 import { callOn, OpenStream } from '../server/rpc/call-on.js';
@@ -118,6 +119,29 @@ it('the leader reports the address of the client that renews a lease, whichever 
   expect(new Set(callers).size).toBe(leases.length);
   expect(streams.every(({ told: answers }) => answers === 1)).toBe(true);
   await Promise.all(sdk.map((client) => client.close({ timeout: 1_000 })));
+});
+
+it.each([
+  { rssMib: 470, limitMib: 512, warns: true },
+  { rssMib: 446, limitMib: 512, warns: false },
+  { rssMib: 470, limitMib: 0, warns: false },
+  { rssMib: 470, limitMib: 2 ** 44, warns: false },
+])("doctor compares a member's RSS with its container's limit: %o", async ({ rssMib, limitMib, warns }) => {
+  const server = await startServer(
+    createConfig({
+      'data-dir': ':memory:',
+      'listen-client-urls': 'http://127.0.0.1:0',
+      'listen-peer-urls': `http://127.0.0.1:${await freePort()}`,
+    }),
+  );
+  running.push(server);
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(process, 'constrainedMemory').mockReturnValue(limitMib * 2 ** 20);
+  vi.spyOn(process.memoryUsage, 'rss').mockReturnValue(rssMib * 2 ** 20);
+  const { output } = await runCtl(['doctor', '-o', 'raw'], {
+    environment: { QUORATE_ENDPOINTS: server.clientUrls.join() },
+  });
+  expect(output.includes('warning memory-near-limit')).toBe(warns);
 });
 
 const kindOf = ({ kind }: { readonly kind: string }): string => kind;

@@ -2,7 +2,7 @@
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { clusterFindings } from './clusters.js';
-import type { Finding, Level } from './finding.js';
+import { countWarnings, type Finding, type Level } from './finding.js';
 import { loadFindings } from './load.js';
 import { lockFindings } from './locks.js';
 import { isReachable, leaderOf, type ClusterView } from './cluster-view.js';
@@ -25,7 +25,7 @@ export function formatConclusion(view: ClusterView, findings: readonly Finding[]
   const [worst] = findings;
   if (worst?.level === 'critical')
     return `CRITICAL: ${CONCLUDED_BY_HEADLINE.has(worst.code) ? worst.headline : worst.what}`;
-  const warnings = findings.filter(({ level }) => level === 'warning').length;
+  const warnings = countWarnings(findings);
   const state = warnings === 0 ? 'Healthy' : `Working, with ${pluralize(warnings, 'warning')}`;
   return `${state}: ${summarizeMembers(view)}`;
 }

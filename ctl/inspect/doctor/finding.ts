@@ -22,6 +22,13 @@ export interface Finding {
   readonly subjects?: readonly Subject[];
   readonly effect: string;
   readonly advice: string;
+  /** Marks a warning about a risk in a cluster that works. It changes neither the conclusion nor the exit code. */
+  readonly isAdvisory?: true;
+}
+
+/** Returns the number of warnings that the conclusion reports, and that fail `doctor --strict`. */
+export function countWarnings(findings: readonly Finding[]): number {
+  return findings.filter(({ level, isAdvisory }) => level === 'warning' && isAdvisory !== true).length;
 }
 
 /** Advice for expiring certificates. The reported expiry may be the CA's, which a new certificate does not fix. */

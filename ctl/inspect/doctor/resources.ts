@@ -23,6 +23,7 @@ export function resourceFindings({ members, collectedAt }: ClusterView): readonl
     votes(members),
     ...removals(members, collectedAt),
     ...ownWarnings(members),
+    ...advisories(members),
   ].filter((finding) => finding !== undefined);
 }
 
@@ -132,6 +133,24 @@ function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
       effect: '',
       advice: '',
     }));
+}
+
+/** Returns one finding for each advisory, with all members that report it. */
+function advisories(members: readonly MemberView[]): readonly Finding[] {
+  const reported = members.flatMap(({ name, report }) =>
+    (report?.advisories ?? []).map((advisory) => ({ name, advisory, key: JSON.stringify(advisory) })),
+  );
+  return [...new Map(reported.map(({ key, advisory }) => [key, advisory]))].map(([key, { problem, ...advisory }]) => {
+    const names = reported.filter((one) => one.key === key).map(({ name }) => name);
+    return {
+      level: 'warning',
+      ...advisory,
+      headline: problem,
+      subjects: memberSubjects(...names),
+      what: `${names.join(', ')}: ${problem}`,
+      isAdvisory: true,
+    };
+  });
 }
 
 /** Groups the names of the members by each text that `textsOf` returns for them. */

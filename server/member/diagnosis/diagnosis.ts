@@ -1,4 +1,5 @@
 /** A member's diagnostic view of itself and its peers. It uses only local data, so it works without a leader. */
+import type { Advisory } from '../../lib/advisory.js';
 import type { CallTotals } from '../../stats/call-stats.js';
 import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
@@ -84,6 +85,7 @@ export interface MemberReport extends MemberIdentity, SpaceReport {
   readonly sessionsUsedRatio: number;
   readonly watchersBehind: number;
   readonly warnings: readonly string[];
+  readonly advisories: readonly Advisory[];
   /** -1 if the history was never compacted. */
   readonly compactRevision: number;
   /** Request totals by method since the process started. */

@@ -61,6 +61,7 @@ export interface NodeDiagnosisDeps extends MemberDeps {
   readonly problemOf: (peer: NodeId) => string | undefined;
   /** Returns the warnings of the member's other components. */
   readonly warnings: () => readonly string[];
+  readonly advisories?: () => MemberReport['advisories'];
   readonly failedChecks: () => Promise<MemberReport['failedChecks']>;
 }
 
@@ -188,6 +189,7 @@ export class NodeDiagnosis implements Diagnosis {
       sessionsUsedRatio: machine.sessions.size / SESSIONS_MAX,
       watchersBehind: this.#deps.watchersBehind(),
       warnings: this.warnings(),
+      advisories: this.#deps.advisories?.() ?? [],
       failedChecks,
       diskWaitMs: this.#deps.diskCallMs(),
       compactRevision: machine.compactedRevision,

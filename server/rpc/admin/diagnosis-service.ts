@@ -164,6 +164,7 @@ function reportToWire({ disk, header, usedBytes, warnings, ...report }: MemberRe
     retentionMs: wholeMs(report.retentionMs),
     pressureCompactions: BigInt(report.pressureCompactions),
     warnings: [...warnings],
+    advisories: [...report.advisories],
     failedChecks: [...report.failedChecks],
     diskWaitMs: wholeMs(report.diskWaitMs),
     compactRevision: BigInt(Math.max(0, report.compactRevision)),

@@ -9,7 +9,6 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { X509Certificate } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -18,7 +17,6 @@ import { type Clock, systemClock } from '../../../server/lib/clock.js';
 import type { Logger } from '../../../server/lib/logger.js';
 import { Certificates } from '../../../server/tls/certificates.js';
 import { readCredentials } from '../../../server/tls/credentials.js';
-import { ensureSelfSigned } from '../../../server/tls/self-signed.js';
 import type { TlsSettings } from '../../../server/tls/tls-settings.js';
 import { Authority, type Issued } from '../../harness/certificates.js';
 
@@ -238,28 +236,4 @@ it('a certificate that is not yet valid is logged at startup', () => {
   expect(logged).toEqual([
     expect.stringContaining(`is not valid yet: TLS connections will be rejected: ${early.certFile}`),
   ]);
-});
-
-describe('the self-signed certificate of --auto-tls', () => {
-  const hosts = ['localhost', 'm1.test', '127.0.0.1', '::1'];
-
-  it('covers all host names, and is regenerated only when it is expired or corrupt', async () => {
-    const settings: TlsSettings = {
-      ...createConfig({ 'auto-tls': true, 'data-dir': folder }).clientTls,
-      isSelfSigned: true,
-    };
-    const make = (years = 1): Promise<boolean> =>
-      ensureSelfSigned(settings, { hosts, validYears: years, wallTime: clock.wallTime() });
-    expect(await make()).toBe(true);
-    const certificate = new X509Certificate(readFileSync(settings.certFile));
-    for (const host of hosts) expect(certificate.checkHost(host) ?? certificate.checkIP(host)).toBe(host);
-    expect(await make()).toBe(false);
-    laterMs = 366 * DAY_MS;
-    expect(await make(2)).toBe(true);
-    const years =
-      (Date.parse(new X509Certificate(readFileSync(settings.certFile)).validTo) - Date.now()) / 365 / DAY_MS;
-    expect(years).toBeCloseTo(3, 1);
-    writeFileSync(settings.keyFile, 'damaged');
-    expect(await make()).toBe(true);
-  });
 });

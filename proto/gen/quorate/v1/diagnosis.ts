@@ -157,7 +157,23 @@ export interface LookResponse {
     | Timings
     | undefined;
   /** How long password checks were queued, in the last minute. */
-  loginWaits: Timings | undefined;
+  loginWaits:
+    | Timings
+    | undefined;
+  /** Risks in a setup that works. Unlike `warnings`, they do not fail `doctor --strict`. Empty from releases up to 0.6.0. */
+  advisories: Advisory[];
+}
+
+/** A risk that a member has found in its own setup. */
+export interface Advisory {
+  /** A stable identifier, such as `peer-port-accepts-clients`. Later releases may add codes. */
+  code: string;
+  /** A short description. */
+  problem: string;
+  /** What can happen. */
+  effect: string;
+  /** What the operator should do. */
+  advice: string;
 }
 
 /** A readiness check that fails. */
@@ -584,6 +600,7 @@ function createBaseLookResponse(): LookResponse {
     diskWaitMs: 0n,
     handshakeWaits: undefined,
     loginWaits: undefined,
+    advisories: [],
   };
 }
 
@@ -774,6 +791,9 @@ export const LookResponse: MessageFns<LookResponse> = {
     }
     if (message.loginWaits !== undefined) {
       Timings.encode(message.loginWaits, writer.uint32(362).fork()).join();
+    }
+    for (const v of message.advisories) {
+      Advisory.encode(v!, writer.uint32(370).fork()).join();
     }
     return writer;
   },
@@ -1127,6 +1147,14 @@ export const LookResponse: MessageFns<LookResponse> = {
             message.loginWaits = Timings.decode(reader, reader.uint32());
             continue;
           }
+          case 46: {
+            if (tag !== 370) {
+              break;
+            }
+
+            message.advisories.push(Advisory.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1220,6 +1248,98 @@ export const LookResponse: MessageFns<LookResponse> = {
     message.loginWaits = (object.loginWaits !== undefined && object.loginWaits !== null)
       ? Timings.fromPartial(object.loginWaits)
       : undefined;
+    message.advisories = object.advisories?.map((e) => Advisory.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAdvisory(): Advisory {
+  return { code: "", problem: "", effect: "", advice: "" };
+}
+
+export const Advisory: MessageFns<Advisory> = {
+  encode(message: Advisory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.code !== "") {
+      writer.uint32(10).string(message.code);
+    }
+    if (message.problem !== "") {
+      writer.uint32(18).string(message.problem);
+    }
+    if (message.effect !== "") {
+      writer.uint32(26).string(message.effect);
+    }
+    if (message.advice !== "") {
+      writer.uint32(34).string(message.advice);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Advisory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAdvisory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.code = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.effect = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.advice = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Advisory>): Advisory {
+    return Advisory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Advisory>): Advisory {
+    const message = createBaseAdvisory();
+    message.code = object.code ?? "";
+    message.problem = object.problem ?? "";
+    message.effect = object.effect ?? "";
+    message.advice = object.advice ?? "";
     return message;
   },
 };
