@@ -125,6 +125,12 @@ groups:
             The certificate of {{ $labels.instance }} for its {{ $labels.port }} port
             {{ if lt $value 0.0 }}has expired. New connections fail.{{ else }}expires in {{ $value | humanizeDuration }}. New connections will then fail.{{ end }}
           description: "Renew the certificate, or its CA if that expires first. The member reloads the files automatically."
+      - alert: QuorateCertificateChanges
+        expr: quorate_certificate_advisory{problem="certificate-changes"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.instance }} will present a new generated certificate.
+          description: "If clients trust a copy of its cert.pem, replace the copy. `quoratectl doctor` shows the date."
       - alert: QuorateProcessBusy
         # The threshold is half of the default heartbeat interval.
         expr: histogram_quantile(0.99, rate(quorate_event_loop_delay_seconds_bucket[5m])) > 0.05

@@ -1,4 +1,5 @@
 /** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
+import type { Advisory } from '../lib/advisory.js';
 import type { Logger } from '../lib/logger.js';
 import type { Health } from '../member/health.js';
 import type { NodeObserver } from '../node/node-deps.js';
@@ -125,7 +126,7 @@ const ports = ['client', 'peer'] as const;
 /** The certificate expiry of each port, in Unix milliseconds. Undefined if the port has no certificate. */
 export type CertificateExpiries = Readonly<
   Record<(typeof ports)[number], { readonly endsAt: number | undefined } | undefined>
->;
+> & { readonly advisories?: () => readonly Pick<Advisory, 'code'>[] };
 
 /** Exports certificate expiry even during startup, when peers may be rejecting this member's certificate. */
 export function addCertificateMetrics(metrics: MetricSet, certificates: CertificateExpiries): void {
@@ -137,5 +138,8 @@ export function addCertificateMetrics(metrics: MetricSet, certificates: Certific
         const endsAt = certificates[port]?.endsAt;
         return endsAt === undefined ? [] : [[{ port }, endsAt / 1_000] as const];
       }),
+  );
+  metrics.gauges('quorate_certificate_advisory', '1 for each advisory about the certificates of this member.', () =>
+    [...new Set(certificates.advisories?.().map(({ code }) => code))].map((problem) => [{ problem }, 1] as const),
   );
 }

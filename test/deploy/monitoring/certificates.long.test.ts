@@ -35,3 +35,18 @@ it.skipIf(!requirePeer('promtool'))(
     await runRuleTest(test);
   },
 );
+
+it.skipIf(!requirePeer('promtool'))('an alert announces the change of a generated certificate', async () => {
+  const series = 'quorate_certificate_advisory{instance="m1",problem="certificate-changes"}';
+  const alert = {
+    exp_labels: { instance: 'm1', problem: 'certificate-changes', severity: 'warning' },
+    exp_annotations: {
+      summary: 'Member m1 will present a new generated certificate.',
+      description: 'If clients trust a copy of its cert.pem, replace the copy. `quoratectl doctor` shows the date.',
+    },
+  };
+  await runRuleTest({
+    input_series: [{ series, values: '1x10' }],
+    alert_rule_test: [{ eval_time: '5m', alertname: 'QuorateCertificateChanges', exp_alerts: [alert] }],
+  });
+});
