@@ -32,6 +32,7 @@ import {
 import { entryBytes } from './log.js';
 import { type ConfChange, changeConf } from './membership.js';
 import type { PeerStatus } from './progress.js';
+import { readToken } from './read-index.js';
 import type { Ready } from './ready.js';
 import type { ConfState, EntryId, HardState, LogIndex, Message, NodeId, Role, SnapshotMeta, Term } from './types.js';
 
@@ -78,11 +79,6 @@ type CoreFacts = 'role' | 'term' | 'leader' | 'transferee' | 'conf' | 'commitInd
 /** The parts of Raft that are cheap to read, for frequent callers that would otherwise use `status()`. */
 export type CoreView = Pick<Raft, CoreFacts>;
 
-/** A read token (the ID of a ReadIndex request) is boot count * 2^32 + counter, so it is unique across restarts. */
-const READ_TOKENS_PER_BOOT = 2 ** 32;
-/** Limit on a member's restarts. Each start reserves 2^32 ReadIndex request IDs, which must stay below 2^53. */
-const BOOTS_MAX = 2 ** 21;
-
 interface OutstandingHardState {
   readonly saveId: number;
   readonly hardState: HardState;
@@ -99,7 +95,6 @@ export class Raft {
 
   constructor(config: RaftConfig, init: RaftInit, random: Random) {
     assertConfig(config);
-    assert(config.boot < BOOTS_MAX, 'too many boots for safe read tokens', { boot: config.boot });
     this.#core = new Core(config, init, random);
     this.#handedHardState = this.#hardState();
     this.#durableHardState = this.#handedHardState;
@@ -216,8 +211,7 @@ export class Raft {
     const core = this.#core;
     if (core.leader === NO_NODE) return undefined;
     this.#readCounter += 1;
-    assert(this.#readCounter < READ_TOKENS_PER_BOOT, 'read tokens used up');
-    const token = core.config.boot * READ_TOKENS_PER_BOOT + this.#readCounter;
+    const token = readToken(core.config.boot, this.#readCounter);
     if (core.role === 'leader') {
       handleReadRequest(core, core.id, token);
       return token;

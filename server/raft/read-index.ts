@@ -6,6 +6,18 @@
 import { isQuorum } from './quorum.js';
 import type { LogIndex, NodeId } from './types.js';
 
+/** The product of these periods is 2^53, because members of every release reject a token that is not a safe integer. */
+const TOKEN_PERIOD = { reads: 2 ** 32, boots: 2 ** 21 } as const;
+
+/**
+ * Returns the ID of a member's ReadIndex request number `count` since its start number `boot`. Both parts wrap: tokens
+ * are only compared for equality, and no response stays in flight for a whole period. The count never carries into the
+ * boot, where it would repeat the tokens of the next start.
+ */
+export function readToken(boot: number, count: number): number {
+  return (boot % TOKEN_PERIOD.boots) * TOKEN_PERIOD.reads + (count % TOKEN_PERIOD.reads);
+}
+
 /** A pending read: the member that requested it (the leader or a follower) and the request ID that it chose. */
 export interface ReadRequest {
   readonly from: NodeId;

@@ -1,5 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { ReadRounds } from '../../../server/raft/read-index.js';
+import { seededRandom } from '../../../server/lib/random.js';
+import { RAFT_DEFAULTS } from '../../../server/raft/config.js';
+import { Raft } from '../../../server/raft/raft.js';
+import { ReadRounds, readToken } from '../../../server/raft/read-index.js';
 
 const VOTERS = [1n, 2n, 3n, 4n, 5n];
 const SELF = 1n;
@@ -106,5 +109,28 @@ describe("dropping a leader's pending ReadIndex rounds", () => {
     expect(rounds.newest).toBeGreaterThan(before);
     for (const id of VOTERS) rounds.answered(id, before);
     expect(confirmed(rounds)).toEqual([]);
+  });
+});
+
+describe('read tokens', () => {
+  test('are distinct safe integers while the read count and the boot count wrap', () => {
+    const around = (limit: number): number[] => [limit - 1, limit, limit + 1];
+    const tokens = around(2 ** 21).flatMap((boot) => around(2 ** 32).map((count) => readToken(boot, count)));
+    expect(new Set(tokens.filter(Number.isSafeInteger)).size).toBe(9);
+  });
+
+  test('differ from the first tokens of the next start after the read count has wrapped', () => {
+    expect(readToken(1, 2 ** 32 + 1)).not.toBe(readToken(2, 1));
+  });
+
+  test('let a member read after 2^21 starts', () => {
+    const start = { term: 0, index: 0, conf: { voters: VOTERS, learners: [] } };
+    const disk = { hardState: { term: 0, vote: 0n, commit: 0 }, start, entries: [], appliedIndex: 0 };
+    const raft = new Raft({ ...RAFT_DEFAULTS, id: SELF, boot: 2 ** 21 }, disk, seededRandom(1));
+    const envelope = { from: 2n, to: SELF, term: 1 };
+    raft.step({ type: 'heartbeat', ...envelope, commit: 0, readToken: 0 });
+    const token = raft.requestRead() ?? expect.unreachable();
+    raft.step({ type: 'readIndexResponse', ...envelope, token, index: 1 });
+    expect(raft.ready()?.reads).toEqual([{ token, index: 1 }]);
   });
 });

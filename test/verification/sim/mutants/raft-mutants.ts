@@ -310,9 +310,9 @@ const readMutants: readonly Mutant[] = [
       },
       {
         file: 'raft/raft.ts',
-        find: 'const token = core.config.boot * READ_TOKENS_PER_BOOT + this.#readCounter;',
+        find: 'const token = readToken(core.config.boot, this.#readCounter);',
         replace:
-          'const token = this.#forgotten ?? core.config.boot * READ_TOKENS_PER_BOOT + this.#readCounter;\n' +
+          'const token = this.#forgotten ?? readToken(core.config.boot, this.#readCounter);\n' +
           '    this.#forgotten = undefined;',
       },
       {
