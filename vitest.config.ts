@@ -29,6 +29,7 @@ const NODE_API_TESTS = [
   'test/server/rpc/lease/disconnect*',
   'test/server/engines/engine',
   'test/server/host/young-generation*',
+  'test/integration/stream-ids*',
   'test/integration/unix-sockets*',
   'test/testing/virtual-globals*',
 ];

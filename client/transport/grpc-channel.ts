@@ -28,6 +28,8 @@ const LINGER_MS = 1_000;
 /** A channel is replaced after this many connection attempts, because its AbortSignal can retain their sockets. */
 export const DIALS_MAX = 16;
 const PROXY_FAILED = 'the proxy did not connect to it';
+/** The message of ERR_HTTP2_OUT_OF_STREAMS, whose code grpc-js does not report. */
+const OUT_OF_STREAMS = 'internal client error: No stream ID is available';
 
 export interface ChannelSettings {
   /** `host:port` or `unix://path` of the member. */
@@ -70,7 +72,7 @@ export class GrpcChannel {
     this.#followState();
   }
 
-  /** Why the channel closed itself (a connect timeout or too many dials), or undefined if it has not. */
+  /** Why the channel closed itself (a connect timeout, too many dials or no stream ID left), if it has. */
   get closeReason(): string | undefined {
     return this.#closeReason;
   }
@@ -92,8 +94,16 @@ export class GrpcChannel {
     return this.#socket?.bytesRead ?? 0;
   }
 
-  /** Converts the status of a call on this channel, and names the cause if the call failed for lack of a connection. */
+  /**
+   * Converts the status of a call on this channel, and names the cause if the call failed for lack of a connection.
+   * Closes the channel if its HTTP/2 stream IDs are used up, because grpc-js would fail every later call on it.
+   */
   statusOf(ended: StatusObject, wasSent: boolean): CallStatus {
+    if (ended.code === status.INTERNAL && ended.details.includes(OUT_OF_STREAMS)) {
+      this.#closeReason = 'the connection has no HTTP/2 stream ID left';
+      this.close();
+      return { name: 'UNAVAILABLE', text: this.#closeReason, wasSent: false };
+    }
     const converted = callStatus(ended, wasSent);
     if (ended.code !== status.UNAVAILABLE) return converted;
     const isProxyDown = this.#settings.proxy !== undefined && isDialFailure(ended.details);

@@ -5,6 +5,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
 import { hasGrpcContentType, timeoutMsFrom } from '../framing/headers.js';
 import { FRAME_HEADER_BYTES } from '../framing/message-frame.js';
+import { GOAWAY_STREAM_ID } from '../http2/frames.js';
 
 export type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, ...rest: unknown[]) => void;
 
@@ -21,6 +22,8 @@ export function interceptStreams(server: Http2Server, budget: MemoryBudget, onHt
       stream.on('error', () => undefined).destroy();
       return;
     }
+    // `close` sends GOAWAY, and lets the open streams finish.
+    if ((stream.id ?? 0) >= GOAWAY_STREAM_ID) stream.session?.close();
     // Node.js emits 'end' even on a stream that was reset or lost its connection. Remove the 'end' listeners, or
     // grpc-js would treat the request as complete and execute it.
     stream.once('aborted', () => stream.removeAllListeners('end'));

@@ -12,6 +12,11 @@ export const FRAME_BYTES_MAX = 16_384;
 
 /** Largest flow-control window. */
 export const WINDOW_MAX = 2 ** 31 - 1;
+/**
+ * From this stream ID on, a server sends GOAWAY, so that the client opens a new connection. IDs end at 2^31 - 1, after
+ * which grpc-js fails every call but stays connected. The remaining IDs are for calls that start before GOAWAY arrives.
+ */
+export const GOAWAY_STREAM_ID = 2 ** 31 - 1 - 2 ** 20;
 /** Length of the priority fields in a PRIORITY or HEADERS frame. */
 export const PRIORITY_BYTES = 5;
 

@@ -18,6 +18,7 @@ import {
   frameSizeError,
   FrameSplitter,
   frameType,
+  GOAWAY_STREAM_ID,
   PREFACE,
   PRIORITY_BYTES,
   WINDOW_MAX,
@@ -352,6 +353,8 @@ export class Http2Connection implements StreamTransport {
   }
 
   #open(id: number, headers: RequestHeaders | number, endsStream: boolean): void {
+    if (id >= GOAWAY_STREAM_ID && this.#lastStream < GOAWAY_STREAM_ID)
+      this.#sendGoAway(this.#acceptedMax, constants.NGHTTP2_NO_ERROR);
     this.#lastStream = id;
     this.#unusedTimer?.cancel();
     this.#unusedTimer = undefined;
