@@ -17,7 +17,7 @@ export interface Timer {
 }
 
 /** The longest delay that `setTimeout` supports. With a longer delay, it fires at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
+export const TIMER_MS_MAX: number = 2 ** 31 - 1;
 
 /** Captured at import, so that fake timers that an application's tests install later freeze no client or member. */
 const { setTimeout, clearTimeout } = globalThis;

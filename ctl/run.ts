@@ -1,5 +1,4 @@
 /** Parses and runs one command, and returns its exit code. Host provides the arguments, environment and stdio. */
-import { setTimeout as delay } from 'node:timers/promises';
 import {
   checkCommandLine,
   checkOptionNames,
@@ -8,6 +7,7 @@ import {
   readCommandLine,
   unknownCommand,
 } from './arguments/command-line.js';
+import { delay } from './core/delay.js';
 import { commandHelp, groupHelp, overview } from './arguments/help.js';
 import type { Call, Command } from './commands/command.js';
 import { complete } from './completion.js';
@@ -119,7 +119,7 @@ async function repeated(command: Command, call: Call): Promise<Exit | number> {
       if (failure.exit === 'usage' || signal.aborted) throw error;
       output.note(failure.message);
     });
-    await delay(pauseMs, undefined, { signal });
+    await delay(pauseMs, signal);
   }
 }
 

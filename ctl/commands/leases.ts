@@ -1,8 +1,8 @@
 /** The `leases` commands. */
-import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type Client, leaseId, type Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { formatId } from '#common/format.js';
+import { delay } from '../core/delay.js';
 import { UNNAMED_NOTE } from '../inspect/doctor/leaks.js';
 import { describeClient, listQueues } from '../inspect/grants.js';
 import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
@@ -153,7 +153,7 @@ export const keepAlive: Command = async (call) => {
     const ttl = await renewed(call, admin, id, giveUpAt);
     await output.event(doneView(`lease ${lease} renewed for ${ttl}s`, { lease, ttl }, `${ttl}`));
     if (opts.has('once')) return 'done';
-    await delay((ttl * 1_000) / 3, undefined, { signal });
+    await delay((ttl * 1_000) / 3, signal);
   }
 };
 
@@ -177,7 +177,7 @@ async function renewed({ output, signal }: Call, admin: Admin, ID: bigint, giveU
     }
     if (answer !== undefined && answer.TTL > 0n) return Number(answer.TTL);
     if (answer !== undefined) throw noLease(formatId(ID));
-    await delay(RETRY_MS, undefined, { signal });
+    await delay(RETRY_MS, signal);
   }
 }
 

@@ -1,6 +1,6 @@
 /** The `top` command, which shows request rates and latencies per member. */
-import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberReport } from '@quorate/client';
+import { delay } from '../core/delay.js';
 import type { Cluster } from '../inspect/cluster.js';
 import { formatDuration } from '../core/duration.js';
 import { messageOf } from '../core/failure.js';
@@ -44,7 +44,7 @@ export const top: Command = async ({ opts, output, cluster, signal }) => {
   const timesMax = opts.number('times', 1) ?? Infinity;
   let before = await takeSample(target);
   for (let times = 1; ; times += 1) {
-    await delay(intervalMs, undefined, { signal });
+    await delay(intervalMs, signal);
     const now = await takeSample(target).catch((error: unknown) => {
       signal.throwIfAborted();
       output.note(messageOf(error));
