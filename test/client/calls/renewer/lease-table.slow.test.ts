@@ -15,6 +15,15 @@ describe('LeaseTable (lease renewal times shared between threads)', () => {
     expect(other.tickedAt).toBe(99.5);
   });
 
+  it.each([2n ** 31n, 2n ** 32n, 2n ** 63n])('works across version %s, after ten years of uptime', (version) => {
+    const table = new LeaseTable();
+    new BigInt64Array(table.memory)[0] = version - 2n;
+    const renewal = { sent: { now: 3_650 * 86_400_000, wall: 2 ** 42 }, ttlMs: 2 ** 33 };
+    table.write(0, renewal);
+    table.tick(renewal.sent.now);
+    expect([table.read(0), table.tickedAt]).toEqual([renewal, renewal.sent.now]);
+  });
+
   it('never returns a torn read while another thread writes', async () => {
     const table = new LeaseTable();
     // The thread repeatedly writes one number to all fields of a slot, as `write` does, until it is stopped.
