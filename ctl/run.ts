@@ -7,7 +7,7 @@ import {
   readCommandLine,
   unknownCommand,
 } from './arguments/command-line.js';
-import { delay } from './core/delay.js';
+import { delay } from './commands/delay.js';
 import { commandHelp, groupHelp, overview } from './arguments/help.js';
 import type { Call, Command } from './commands/command.js';
 import { complete } from './completion.js';

@@ -2,7 +2,7 @@
 import { type Admin, type Client, leaseId, type Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { formatId } from '#common/format.js';
-import { delay } from '../core/delay.js';
+import { delay } from './delay.js';
 import { UNNAMED_NOTE } from '../inspect/doctor/leaks.js';
 import { describeClient, listQueues } from '../inspect/grants.js';
 import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';

@@ -1,6 +1,6 @@
 /** The `top` command, which shows request rates and latencies per member. */
 import type { MemberReport } from '@quorate/client';
-import { delay } from '../core/delay.js';
+import { delay } from './delay.js';
 import type { Cluster } from '../inspect/cluster.js';
 import { formatDuration } from '../core/duration.js';
 import { messageOf } from '../core/failure.js';
