@@ -57,11 +57,11 @@ export async function buildServices(
 ): Promise<Services> {
   const { certificates, peerPort, readScale, stats, page, heap, diskCalls, clock, logger } = context;
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
-  const { clusterId } = loaded;
+  const { clusterId, memberId } = loaded;
   const random = systemRandom();
 
   const peers = new Peers({
-    identity: loaded,
+    identity: { clusterId, memberId },
     bootstrapDisks,
     guard,
     machine,

@@ -47,7 +47,9 @@ import type { ReadWaiter } from './read/revision-waits.js';
 import { type Leadership, StatusNotifier } from './status-notifier.js';
 
 export class RaftNode implements PeerReceiver {
-  readonly #deps: NodeDeps;
+  /** Omits `loaded`, whose entries would stay in memory after the log has been trimmed. */
+  readonly #deps: Omit<NodeDeps, 'loaded'>;
+  readonly #boot: number;
   readonly #raft: Raft;
   readonly #budget: MemoryBudget;
   readonly #features: Features;
@@ -78,9 +80,10 @@ export class RaftNode implements PeerReceiver {
   #isStopped = false;
   readonly #ticker: Ticker;
 
-  constructor(deps: NodeDeps) {
-    const { loaded, options, store, transport, observer, heap, clock, logger } = deps;
+  constructor({ loaded, ...deps }: NodeDeps) {
+    const { options, store, transport, observer, heap, clock, logger } = deps;
     this.#deps = deps;
+    this.#boot = loaded.boot;
     this.#budget = heap?.budget ?? USUAL_BUDGET;
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
@@ -109,7 +112,7 @@ export class RaftNode implements PeerReceiver {
     this.#clusterTime = new ClusterTime({ raft, state, encode });
     this.quorumClock = new QuorumClock({ raft, boot: loaded.boot, transport, clock, logger, options });
     this.#applier = new Applier(deps.machine, applied, {
-      loaded,
+      loaded: { memberId: loaded.memberId, boot: loaded.boot },
       options,
       observer,
       raft,
@@ -322,7 +325,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   #proposalId(seq: number): ProposalId {
-    return { member: this.#raft.id, boot: this.#deps.loaded.boot, seq };
+    return { member: this.#raft.id, boot: this.#boot, seq };
   }
 
   receive(from: NodeId, message: PeerMessage): void {

@@ -1,4 +1,5 @@
 /** The stored names of a REST lock, and the permission to acquire, renew and release it. */
+import { ownCopy } from '#common/own-copy.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
 import type { Caller } from '../../state/model/caller.js';
@@ -20,7 +21,7 @@ export interface Names {
 export function lockNames(target: Target): Names {
   if (target.name.length === 0) throw new BadRequest('name a lock: /locks/NAME');
   const hasNamespace = (target.bytes('namespace')?.length ?? 0) > 0;
-  return { own: target.storedName('mutex'), legacy: hasNamespace ? undefined : target.name };
+  return { own: ownCopy(target.storedName('mutex')), legacy: hasNamespace ? undefined : target.name };
 }
 
 /** Rejects unless the caller has write permission for the lock, which is all that the SDK needs to hold it. */

@@ -15,6 +15,7 @@ import {
   GrantDescribeRequest,
   type GrantQueue,
 } from '@quorate/proto/quorate/v1/coordination.js';
+import { ownCopy } from '#common/own-copy.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import { AS_MEMBER } from '../../member/member.js';
 import { type Exchange, reply } from '../reply.js';
@@ -42,7 +43,7 @@ export async function takeLock(exchange: Exchange, target: Target, calls: Calls,
   const wait = target.integer('wait', 0, WAIT_S_MAX) ?? 0;
   const { request, response } = exchange;
   const agent = request.headers['user-agent']?.slice(0, AGENT_LENGTH_MAX) ?? 'HTTP';
-  const metadata = Buffer.from(`${agent} at ${request.socket.remoteAddress}`);
+  const metadata = ownCopy(Buffer.from(`${agent} at ${request.socket.remoteAddress}`));
   const lock = await acquireLock(calls, deps, { names: lockNames(target), ttl, waitMs: wait * 1_000, metadata });
   if (lock === undefined) {
     reply(exchange, text(409, 'another client holds the lock\n'));

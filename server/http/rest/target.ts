@@ -1,4 +1,5 @@
 /** Parses the path and query of a REST request, such as `/kv/some%2Fkey?ttl=30`. Keys are bytes, not text. */
+import { ownCopy } from '#common/own-copy.js';
 
 /** The request is invalid, and was not executed. */
 export class BadRequest extends Error {
@@ -78,5 +79,5 @@ function decoded(text: string): Buffer {
   const broken = /%(?![0-9a-f]{2}).{0,2}/is.exec(text)?.[0];
   if (broken !== undefined) throw new BadRequest(`"${broken}" is not a valid percent-encoding: write %25 for %`);
   const bytes = text.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
-  return Buffer.from(bytes, 'latin1');
+  return ownCopy(Buffer.from(bytes, 'latin1'));
 }

@@ -6,6 +6,7 @@ import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchCreateRequest, WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { endOfPrefix } from '#common/key-range.js';
+import { ownCopy } from '#common/own-copy.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf, type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
@@ -42,7 +43,7 @@ export async function watchKeys(exchange: Exchange, target: Target, calls: Calls
     throw new BadRequest(`Last-Event-ID: "${last}" is not a revision`);
   const from = last === undefined ? BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0) : BigInt(last) + 1n;
   const key = target.name.length === 0 ? Buffer.of(0) : target.name;
-  const range = { key, rangeEnd: isPrefix ? endOfPrefix(target.name) : Buffer.alloc(0) };
+  const range = { key, rangeEnd: isPrefix ? ownCopy(endOfPrefix(target.name)) : Buffer.alloc(0) };
   const start = from === 0n || target.has('future') ? { from, needsResync: false } : await startOf(calls, key, from);
   void new KeyWatch(exchange, range, start, calls, deps);
 }

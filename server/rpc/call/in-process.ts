@@ -144,7 +144,7 @@ export class InProcessServer implements InProcessTransport {
 }
 
 class InProcessCall implements UnaryCall {
-  readonly request: Buffer;
+  request: Buffer;
   readonly credentials: Credentials;
   readonly requiresLeader: boolean;
   readonly deadline: number | undefined;

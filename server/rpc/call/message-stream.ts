@@ -1,5 +1,6 @@
 /** The transport-independent view of a streaming call: encoded messages in and out, with backpressure both ways. */
 import { status } from '@grpc/grpc-js';
+import { ownCopy } from '#common/own-copy.js';
 import type { MessageBundle } from '../framing/message-bundle.js';
 import type { GrpcStatus } from './errors.js';
 import type { CallInfo } from './unary-call.js';
@@ -59,7 +60,7 @@ export function withRequest(
     return {
       message(request) {
         if (reader !== undefined) return;
-        reader = serve(stream, request);
+        reader = serve(stream, ownCopy(request));
         // If the stream closed while the handler was starting, its reader did not exist yet and missed the event.
         if (isClosed) reader.closed();
       },

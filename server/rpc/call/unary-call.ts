@@ -11,7 +11,8 @@ export interface CallInfo {
 }
 
 export interface UnaryCall extends CallInfo {
-  readonly request: Buffer;
+  /** Can be a view of a larger buffer. For a call that can wait for long, it is replaced by a copy. */
+  request: Buffer;
   /** The client's deadline in milliseconds on the monotonic clock, or undefined if it set none. */
   readonly deadline: number | undefined;
   /** For an unsorted Range: ends the result with the key that brings its values to this size. Default: no limit. */

@@ -3,6 +3,7 @@
  * encoding, deadlines, error mapping, metrics and the audit log.
  */
 import { status as codes } from '@grpc/grpc-js';
+import { ownCopy } from '#common/own-copy.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -154,6 +155,7 @@ export class UnaryCalls {
     const memory = new RequestMemory(limiter.heap, traits.canWait === true ? 'low' : undefined);
     try {
       admit(memory, call.request, traits);
+      if (traits.canWait === true) call.request = ownCopy(call.request);
       if (served.rule !== 'anybody') {
         caller = auth.callerOf(call.credentials);
         // Get the user name for the audit log now, because the call may invalidate the caller's own token.

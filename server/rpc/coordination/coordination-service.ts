@@ -1,6 +1,7 @@
 /** The gRPC service quorate.v1.Coordination: locks, semaphores and elections. */
 import { CoordinationDefinition, GrantObserveRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { createDeferred } from '#common/deferred.js';
+import { ownCopy } from '#common/own-copy.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
@@ -133,7 +134,7 @@ function serveObserve(deps: CoordinationDeps): void {
       message(bytes) {
         if (hasRequest) writer.abort(new QuorateError('INVALID_FRAME', 'one stream observes one name'));
         hasRequest = true;
-        request.resolve(bytes);
+        request.resolve(ownCopy(bytes));
       },
       halfClosed: () => writer.abort(new QuorateError('CANCELED')),
       drained: () => writer.drained(),

@@ -31,11 +31,14 @@ export class OneMessage {
     return length > this.#bytesMax ? length : undefined;
   }
 
-  /** Returns the message, or undefined unless exactly one complete, uncompressed message has arrived. */
-  whole(): Buffer | undefined {
+  /** Removes and returns the message. Returns undefined unless exactly one complete, uncompressed message has arrived. */
+  take(): Buffer | undefined {
     if (this.#declaredLength !== this.#bytes - FRAME_HEADER_BYTES || this.#framed[0] !== NOT_COMPRESSED)
       return undefined;
-    return this.#framed.subarray(FRAME_HEADER_BYTES, this.#bytes);
+    const message = this.#framed.subarray(FRAME_HEADER_BYTES, this.#bytes);
+    this.#framed = NOTHING;
+    this.#bytes = 0;
+    return message;
   }
 
   get #declaredLength(): number | undefined {

@@ -72,7 +72,7 @@ export class UnaryStream implements UnaryCall, DataReader {
   }
 
   ended(): void {
-    const message = this.#received.whole();
+    const message = this.#received.take();
     this.#release();
     if (message === undefined) {
       this.fail(NOT_ONE_MESSAGE);

@@ -18,10 +18,11 @@ export const HEADER_PARTS_MAX = 16;
 const HEADERS_MAX = 128;
 /** The protocol's default size of the dynamic table. */
 const TABLE_BYTES_MAX = 4_096;
+const NOTHING = Buffer.alloc(0);
 
 export class HeaderDecoder {
   readonly #table = new HeaderTable(TABLE_BYTES_MAX);
-  #block: Buffer = Buffer.alloc(0);
+  #block: Buffer = NOTHING;
   #at = 0;
 
   /**
@@ -47,6 +48,8 @@ export class HeaderDecoder {
       else if (!add(headers, field, hasRegularField)) refusal = constants.NGHTTP2_PROTOCOL_ERROR;
       hasRegularField ||= !field.name.startsWith(':');
     }
+    // The block is a view of a whole socket read, which an idle connection must not keep.
+    this.#block = NOTHING;
     return refusal ?? headers;
   }
 

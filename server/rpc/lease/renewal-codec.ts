@@ -32,9 +32,11 @@ export function decodeRenewal(bytes: Buffer): LeaseKeepAliveRequest {
   return decodeMessage(LeaseKeepAliveRequest, bytes);
 }
 
+/** All streams share this writer, because a writer keeps a buffer of 64 KiB. */
+const writer = new WireWriter();
+
 /** Encodes keepalive responses. The header rarely changes, so it is encoded once and shared between responses. */
 export class RenewalEncoder {
-  readonly #writer = new WireWriter();
   #header: Header | undefined;
   #headerField: Buffer = Buffer.alloc(0);
 
@@ -43,7 +45,6 @@ export class RenewalEncoder {
       const fields = { header: undefined, ID: id, TTL: ttl, bindingEpoch: epoch };
       return [this.#fieldOf(header), encodeMessage(LeaseKeepAliveResponse, fields)];
     }
-    const writer = this.#writer;
     writer.begin(NUMBERS_BYTES_MAX);
     if (id !== 0n) {
       writer.byte(ID_TAG);

@@ -2,6 +2,7 @@
  * An in-memory disk for tests and the simulator. It tracks which batches were fsynced, so a simulated power failure
  * loses only what a real engine may lose: whole unsynced batches, newest first.
  */
+import { ownCopy } from '#common/own-copy.js';
 import { EngineError, type EngineOp } from './engine.js';
 import { SortedTable } from './sorted-table.js';
 
@@ -81,8 +82,9 @@ export class MemoryDisk {
     const writeFailure = this.#nextWriteFailure;
     this.#nextWriteFailure = undefined;
     if (writeFailure !== undefined) throw writeFailure;
-    for (const batch of batches) this.table.apply(batch);
-    this.#unsynced.push(...batches);
+    const copies = batches.map((batch) => batch.map(withOwnValue));
+    for (const batch of copies) this.table.apply(batch);
+    this.#unsynced.push(...copies);
     if (sync) await this.#sync();
   }
 
@@ -99,4 +101,8 @@ export class MemoryDisk {
   async #stopIfCrashed(): Promise<void> {
     if (this.#isCrashed) await new Promise<never>(() => undefined);
   }
+}
+
+function withOwnValue(op: EngineOp): EngineOp {
+  return op.type === 'put' ? { type: 'put', key: op.key, value: ownCopy(op.value) } : op;
 }

@@ -1,4 +1,4 @@
-/** The sorted in-memory map behind a MemoryDisk. It stores immutable copies of the values, so clones can share them. */
+/** The sorted in-memory map behind a MemoryDisk. It never changes a value, so tables can share their values. */
 import { byteStringFrom, type ByteString } from '../../lib/bytes.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
 import type { EngineOp } from './engine.js';
@@ -23,13 +23,14 @@ export class SortedTable {
     return value === undefined ? undefined : Buffer.from(value);
   }
 
+  /** Keeps the values of `batch`, which the caller must not change afterward. */
   apply(batch: readonly EngineOp[]): void {
     for (const op of batch) {
       const key = byteStringFrom(op.key);
       const before = this.#values.get(key);
       if (before !== undefined) this.#bytes -= key.length + before.length;
       if (op.type === 'put') {
-        this.#values.set(key, Buffer.from(op.value));
+        this.#values.set(key, op.value);
         this.#bytes += key.length + op.value.length;
       } else this.#values.delete(key);
     }

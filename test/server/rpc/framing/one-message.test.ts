@@ -15,21 +15,22 @@ describe('OneMessage (the body of a unary request)', () => {
     const wire = wireOf(message);
     const received = new OneMessage(message.length);
     for (let at = 0; at < wire.length; at += size) {
-      expect(received.whole()).toBeUndefined();
+      expect(received.take()).toBeUndefined();
       const chunk = Buffer.from(wire.subarray(at, at + size));
       received.add(chunk);
       chunk.fill(0);
     }
     expect(received.tooLarge).toBeUndefined();
-    expect(received.whole()?.equals(message)).toBe(true);
+    expect(received.take()?.equals(message)).toBe(true);
+    received.add(wire);
     received.add(Buffer.of(0));
-    expect(received.whole()).toBeUndefined();
+    expect(received.take()).toBeUndefined();
   });
 
   it('accepts an empty message, and detects an oversized one by its length prefix', () => {
     const empty = new OneMessage(1);
     empty.add(wireOf(Buffer.alloc(0)));
-    expect(empty.whole()).toHaveLength(0);
+    expect(empty.take()).toHaveLength(0);
     const large = new OneMessage(message.length - 1);
     large.add(wireOf(message).subarray(0, 5));
     expect(large.tooLarge).toBe(message.length);
