@@ -1,3 +1,4 @@
+import { ownCopy } from '#common/own-copy.js';
 import type { Admin } from './admin/admin.js';
 import type { CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
@@ -448,7 +449,7 @@ export class Client implements AsyncDisposable {
 
   #inNamespace(key: string): Buffer {
     const { namespace = Buffer.alloc(0) } = this.#deps.requests;
-    return Buffer.concat([namespace, Buffer.from(key)]);
+    return ownCopy(Buffer.concat([namespace, Buffer.from(key)]));
   }
 
   #openWatch(range: KeyRange, options: WatchOptions, reader: WatchReader): Watch {

@@ -1,5 +1,6 @@
 /** Converts the API's key ranges to etcd's `key` and `range_end` fields. */
 import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from '#common/key-range.js';
+import { ownCopy } from '#common/own-copy.js';
 import { type Bytes, bufferFrom } from './bytes.js';
 import type { ByteWriter } from './byte-writer.js';
 
@@ -15,7 +16,7 @@ const EMPTY = Buffer.alloc(0);
 export type Namespace = Buffer | undefined;
 
 export function namespaceFrom(prefix: Bytes | undefined): Namespace {
-  return prefix === undefined || prefix.length === 0 ? undefined : Buffer.from(bufferFrom(prefix));
+  return prefix === undefined || prefix.length === 0 ? undefined : ownCopy(bufferFrom(prefix));
 }
 
 /** Writes `key` and `range_end` as fields 1 and 2, their numbers in both RangeRequest and DeleteRangeRequest. */

@@ -1,4 +1,5 @@
 /** Gives the result of `once` to a crowd of waiters as soon as it is stored. A client has one watch for each key. */
+import { ownCopy } from '#common/own-copy.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
 import { KeyValue } from '../../wire/key-value.js';
 import type { WhileCrowded } from '../locks/crowded-wait.js';
@@ -29,7 +30,7 @@ export class OnceResults {
       } finally {
         const entry: unknown = ending.signal.reason;
         // Each caller decodes its own copy, because a codec may return the bytes themselves.
-        if (entry instanceof KeyValue) onStored(Buffer.from(entry.value));
+        if (entry instanceof KeyValue) onStored(ownCopy(entry.value));
         awaited.waiters -= 1;
         if (awaited.waiters === 0) ending.abort();
       }

@@ -1,5 +1,6 @@
 /** Runs a function under a lock, and stores its result in a transaction that releases that lock. */
 import { assert } from '#common/assert.js';
+import { ownCopy } from '#common/own-copy.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
@@ -102,7 +103,7 @@ export async function runOnce<Result>(
     try {
       // This is retried for as long as the lock is held.
       const { ok, results } = await commitWithRetries(deps, { retryIf: isTransient }, store);
-      stored = ok ? result : results[0]?.value;
+      stored = ok ? ownCopy(result) : results[0]?.value;
     } catch (error) {
       // The retry of an applied transaction finds the lock gone. This read outlasts the call's timeout and `close`.
       if (grant.wasRemoved) stored = (await read({ timeout: deps.timeoutMs }).catch(() => null))?.value;

@@ -335,7 +335,6 @@ async function queued(
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
   hasTurn = true;
   lease.assertAlive();
-  const request = acquireRequest(deps, attempt, lease.id);
   const sentAt = clock.now();
   const retryIf = (error: QuorateError): boolean => {
     attempt.mayExist ||= error.outcome !== 'notApplied';
@@ -344,7 +343,8 @@ async function queued(
   const sent = withRetries(
     deps,
     { signal, timeout: deadlineAt - clock.now(), retryIf },
-    (options) => early?.receive(options) ?? caller.call(request, options),
+    // A request in a variable would keep its block of the Buffer pool for the whole wait.
+    (options) => early?.receive(options) ?? caller.call(acquireRequest(deps, attempt, lease.id), options),
   );
   spec.turn?.pass();
   const place = await (spec.steal === true ? sent.catch(throwAsUnsupportedSteal) : sent);

@@ -42,10 +42,10 @@ export async function awaitEvent(
     if (timeout <= 0) throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied' });
     // A notice without a result means that the member cannot keep the subscription. A long poll bridges that time.
     const subscribe = notice === undefined ? (): PendingNotice => deps.notices.expect(attempt, until) : undefined;
-    const request = withSpan(options.tracer, grantAwait(fields, subscribe));
     try {
       const state = await withRetries(deps, { timeout, signal, retryIf: isUnavailableOrBusy }, (callOptions) =>
-        deps.caller.call(request, callOptions),
+        // A request in a variable would keep its block of the Buffer pool for the whole wait.
+        deps.caller.call(withSpan(options.tracer, grantAwait(fields, subscribe)), callOptions),
       );
       if (until === 'granted' ? state.token > 0 : until === 'wanted' && state.isWanted) return state;
       options.tracer?.waitsFor(state.holder);

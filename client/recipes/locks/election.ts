@@ -1,3 +1,4 @@
+import { ownCopy } from '#common/own-copy.js';
 import { closableIterator } from '../../api/closable-iterator.js';
 import type { Op } from '../../api/txn.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
@@ -349,5 +350,5 @@ function toLeader({ value, attempt }: Leader): Leader {
 
 function valueFrom(value: Bytes): Buffer {
   checkBytesOfAnyRealm('value', value);
-  return bufferFrom(value);
+  return ownCopy(bufferFrom(value));
 }

@@ -1,5 +1,6 @@
 /** The keys that an acquire reads (the `read` option), and their entries. */
 import { GRANT_READ_KEYS_MAX } from '#common/grant-values.js';
+import { ownCopy } from '#common/own-copy.js';
 import { checkKey, type Requests } from '../../api/requests.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { invalid } from '../../core/numbers.js';
@@ -30,7 +31,7 @@ export function keysToRead(read: readonly Bytes[] | undefined): readonly Buffer[
     throw invalidArgument(`read has ${read.length} keys, at most ${GRANT_READ_KEYS_MAX}`);
   return Array.from(read, (key: Bytes) => {
     checkKey(key);
-    return Buffer.from(bufferFrom(key));
+    return ownCopy(bufferFrom(key));
   });
 }
 
