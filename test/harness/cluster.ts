@@ -45,6 +45,8 @@ export interface ClusterOptions {
   readonly argsOf?: (spec: MemberSpec) => readonly string[];
   /** The entry script of the Quorate release to run. Default: the current build. */
   readonly main?: string;
+  /** The Node.js executable for Quorate members. Default: that of this process. */
+  readonly node?: string;
   /** Node.js flags for Quorate members. Default: `quickStartArgs` for the current build. */
   readonly nodeArgs?: readonly string[];
   /** Environment variables for Quorate members, in addition to those of this process. */
@@ -88,11 +90,11 @@ export class ClusterMember {
    * Starts the process on the member's existing data, optionally with another release. It does not wait for readiness.
    */
   async start(main = this.#options.main ?? quorateMain): Promise<void> {
-    const { program, extraArgs = [], argsOf, launcherOf, env } = this.#options;
+    const { program, extraArgs = [], argsOf, launcherOf, env, node = process.execPath } = this.#options;
     const nodeArgs = this.#options.nodeArgs ?? (main === quorateMain ? quickStartArgs : []);
     const flags = [...memberArguments(this.spec), ...extraArgs, ...(argsOf?.(this.spec) ?? [])];
     const { logFile } = this.spec;
-    const executable = program === 'quorate' ? [process.execPath, ...nodeArgs, main] : [etcdCommands[program]];
+    const executable = program === 'quorate' ? [node, ...nodeArgs, main] : [etcdCommands[program]];
     const [command = '', ...args] = [...(launcherOf?.(this.spec) ?? []), ...executable, ...flags];
     // With NODE_EXTRA_CA_CERTS, Node.js parses all root certificates at startup, in 0.1 s of CPU time.
     const nodeEnv = { UV_THREADPOOL_SIZE: '16', ...process.env, NODE_EXTRA_CA_CERTS: undefined, ...env };

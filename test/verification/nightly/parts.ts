@@ -10,6 +10,7 @@ import {
   drillStep,
   kubernetesStep,
   mutantStep,
+  quietSoakStep,
   simulatorStep,
   soakStep,
   type Step,
@@ -47,6 +48,7 @@ export const PARTS: readonly Part[] = [
   { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },
   { name: 'frameworks', share: 4, steps: ({ seed }) => [testStep(seed, 'long', [FRAMEWORK_TEST])] },
   { name: 'soak', share: 20, steps: ({ minutes }) => [soakStep(Math.max(SOAK_MINUTES_MIN, Math.round(minutes)))] },
+  { name: 'quiet-soak', share: 3, steps: () => [quietSoakStep()] },
   {
     name: 'drills',
     share: 10,

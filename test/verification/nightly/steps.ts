@@ -129,6 +129,17 @@ export function soakStep(minutes: number): Step {
   };
 }
 
+export function quietSoakStep(): Step {
+  return {
+    name: 'quiet soak',
+    args: () => [...TYPESCRIPT, 'test/verification/soak/quiet.ts'],
+    read: (output) => ({
+      findings: failuresIn(output, 'npm run soak:quiet'),
+      summary: output.match(/^\d+ entries, .*$/gm)?.at(-1) ?? 'did not end',
+    }),
+  };
+}
+
 function failuresIn(output: string, repeat: string): readonly Finding[] {
   return [...output.matchAll(/^ +FAILED (.*)$/gm)].map(([, what = '']) => ({ what, repeat }));
 }
