@@ -86,6 +86,9 @@ export interface MethodTraits<Request> {
 /** The traits of a call that waits for a lock, with its abort signal, its listeners or its watcher. */
 export const WAITING = { canWait: true, workBytes: 4 * 1024 } as const;
 
+/** A larger request keeps little memory beyond its own size, and can have too many fields to copy one by one. */
+const UNSHARED_BYTES_MAX = 16 * 1024;
+
 interface ServedMethod<Request, Response> {
   readonly traits: MethodTraits<Request>;
   readonly path: string;
@@ -155,7 +158,6 @@ export class UnaryCalls {
     const memory = new RequestMemory(limiter.heap, traits.canWait === true ? 'low' : undefined);
     try {
       admit(memory, call.request, traits);
-      if (traits.canWait === true) call.request = ownCopy(call.request);
       if (served.rule !== 'anybody') {
         caller = auth.callerOf(call.credentials);
         // Get the user name for the audit log now, because the call may invalidate the caller's own token.
@@ -163,6 +165,7 @@ export class UnaryCalls {
         await this.#authorize(caller, served.rule);
       }
       const request = traits.read?.(call.request) ?? decodeMessage(method.requestType, call.request, traits.shape);
+      if (traits.canWait === true) unshareBytes(call, request as Record<string, unknown>);
       if (member.isLearner && traits.isForLearners?.(request) !== true) throw new QuorateError('NOT_ON_LEARNER');
       if (call.requiresLeader && !member.expectsLeader) throw new QuorateError('NO_LEADER');
       context = new Context(call, caller, memory, this.#deps);
@@ -295,4 +298,15 @@ class Context implements CallContext {
 function leaveOnceSent(limiter: RequestLimiter, call: UnaryCall, held: number, responseBytes: number): void {
   limiter.hold(responseBytes);
   call.onClosed(() => limiter.leave(held + responseBytes));
+}
+
+/** Copies a request and its decoded fields out of the Buffer pool, whose block the call would keep for its whole wait. */
+function unshareBytes(call: UnaryCall, fields: Record<string, unknown>): void {
+  if (call.request.length > UNSHARED_BYTES_MAX) return;
+  call.request = ownCopy(call.request);
+  const copy = (value: unknown): unknown => (Buffer.isBuffer(value) && value.length > 0 ? ownCopy(value) : value);
+  for (const name in fields) {
+    const value = fields[name];
+    fields[name] = Array.isArray(value) ? value.map(copy) : copy(value);
+  }
 }

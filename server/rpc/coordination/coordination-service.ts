@@ -150,8 +150,7 @@ async function observe(
   grants: GrantMember,
   options: StreamOptions,
 ): Promise<void> {
-  const { name: bytes, change } = decodeMessage(GrantObserveRequest, request);
-  const name = nameFrom(bytes);
+  const { name, change } = decodeObserve(request);
   // `change` is the last lock state version that the client saw. With 0 (none), send the state at once, even if the
   // lock was never used.
   let last = change === 0n ? -1 : changeFrom(change);
@@ -160,4 +159,10 @@ async function observe(
     last = queue.change;
     await writer.send(encodeObserve(grants.header(), queue, grants.timeMs));
   }
+}
+
+/** Returns no Buffer, because the stream would keep its block of the Buffer pool alive. */
+function decodeObserve(request: Buffer): { readonly name: string; readonly change: bigint } {
+  const { name, change } = decodeMessage(GrantObserveRequest, request);
+  return { name: nameFrom(name), change };
 }

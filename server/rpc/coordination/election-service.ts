@@ -89,12 +89,16 @@ function serveObserve(election: Election, deps: ElectionDeps): void {
   const { observe } = ElectionDefinition.methods;
   const serve = withRequest((stream, request) =>
     openStream(stream, { ...deps, followsChanges: true }, observe.name, async (writer, options) => {
-      const { name } = decodeMessage(LeaderRequest, request);
-      for await (const { revision, kv } of election.observe(byteStringFrom(name), options)) {
+      for await (const { revision, kv } of election.observe(observedName(request), options)) {
         const response = { header: headerToWire(deps.header(revision)), kv: keyValueToWire(kv) };
         await writer.send(encodeMessage(LeaderResponse, response));
       }
     }),
   );
   deps.streams.serve(ElectionDefinition, observe, serve);
+}
+
+/** Returns no Buffer, because the stream would keep its block of the Buffer pool alive. */
+function observedName(request: Buffer): string {
+  return byteStringFrom(decodeMessage(LeaderRequest, request).name);
 }

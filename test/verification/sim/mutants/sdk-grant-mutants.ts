@@ -185,9 +185,9 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: 'early?.receive(options) ?? caller.call(request, options),\n',
+        find: 'early?.receive(options) ?? caller.call(acquireRequest(deps, attempt, lease.id), options),\n',
         replace:
-          'caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
+          'caller.call(acquireRequest(deps, attempt, lease.id), { signal, timeout: 2_000 }).catch(() => {\n' +
           '      Object.assign(attempt, { id: randomId(deps.random, ATTEMPT_WORDS) });\n' +
           '      return caller.call(acquireRequest(deps, attempt, lease.id), options);\n' +
           '    }),\n',
