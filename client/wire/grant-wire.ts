@@ -120,6 +120,8 @@ export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNot
 export interface AwaitResponse extends Omit<AcquireResponse, 'place'> {
   /** True if this client holds the lock and another acquire request is waiting for it. */
   readonly isWanted: boolean;
+  /** True if the request does not have the holder's token, because the cluster has lost data. */
+  readonly isRolledBack?: boolean | undefined;
 }
 
 export interface AwaitFields extends Pick<AcquireFields, 'read'> {
@@ -128,6 +130,8 @@ export interface AwaitFields extends Pick<AcquireFields, 'read'> {
   readonly name: Buffer;
   /** The `change` of the last response about the request. */
   readonly change: number;
+  /** The fencing token, if the client holds the lock. */
+  readonly token?: number;
   readonly until: AwaitedEvent;
 }
 
@@ -136,13 +140,14 @@ export interface AwaitFields extends Pick<AcquireFields, 'read'> {
  * request is a long poll, and on timeout its response holds the acquire request's current state.
  */
 export function grantAwait(
-  { attempt, name, change, until, read = [] }: AwaitFields,
+  { attempt, name, change, token, until, read = [] }: AwaitFields,
   subscribe?: () => PendingNotice,
 ): Request<AwaitResponse> {
   const message = {
     attempt,
     name,
     change: BigInt(change),
+    token: token === undefined ? undefined : BigInt(token),
     untilLost: until === 'lost',
     untilWanted: until === 'wanted',
     subscribe: subscribe && true,
@@ -176,8 +181,19 @@ function readEntries(values: Uint8Array, reader: ResponseReader): readonly KeyVa
   return entries;
 }
 
-function stateOf({ token, slots, change, wanted, holder }: GrantAwaitResponse, notice?: PendingNotice): AwaitResponse {
-  return { token: Number(token), slots, change: Number(change), isWanted: wanted, holder, notice };
+function stateOf(
+  { token, slots, change, wanted, rolledBack, holder }: GrantAwaitResponse,
+  notice?: PendingNotice,
+): AwaitResponse {
+  return {
+    token: Number(token),
+    slots,
+    change: Number(change),
+    isWanted: wanted,
+    isRolledBack: rolledBack,
+    holder,
+    notice,
+  };
 }
 
 /** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */

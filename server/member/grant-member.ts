@@ -21,7 +21,14 @@ import { GRANT_CAPACITY_MAX, NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/gr
 import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
-import { type AwaitRequest, GrantSubscriptions, hasHappened, isFresh, isWanted } from './grant-subscriptions.js';
+import {
+  type AwaitRequest,
+  GrantSubscriptions,
+  hasHappened,
+  isFresh,
+  isWanted,
+  lacksToken,
+} from './grant-subscriptions.js';
 import { Withdrawals } from './withdrawals.js';
 import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -44,6 +51,8 @@ export interface GrantReply {
 export interface AwaitReply extends GrantReply {
   /** True if the acquire request holds the lock and another request is waiting for that lock. */
   readonly isWanted: boolean;
+  /** Set if the acquire request does not have the token that its client holds. */
+  readonly isRolledBack?: true;
 }
 
 export interface AcquireReply extends GrantReply {
@@ -154,22 +163,33 @@ export class NodeGrantMember {
    * the current state at the deadline. Rejects with GRANT_NOT_FOUND once the request is lost or released, which is also
    * how a wait for `lost` ends.
    */
-  async granted({ attempt, name, change, until }: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
+  async granted({ attempt, name, change, until, token }: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
     const deadline = this.#requests.deadline(options);
     const action = { kind: 'awaitGrant', attempt, name } as const;
     await this.#requests.allow(action, options);
     let holder = '';
+    let changeMin = change;
+    // A lower count means that this member lags, or that the cluster has lost data. A linearizable read excludes the lag.
+    const caughtUp = isFresh(this.#node, change)
+      ? undefined
+      : this.#requests.read(action, LINEARIZABLE, options, () => {
+          changeMin = 0;
+        });
     const check = (): AwaitReply | undefined => {
       const { grants } = this.#node.machine;
-      if (!isFresh(this.#node, change)) return undefined;
+      if (!isFresh(this.#node, changeMin)) return undefined;
       const entry = grants.find(attempt);
-      if (entry === undefined) throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} was lost or released`);
+      if (entry !== undefined && lacksToken(entry, token))
+        return { ...this.#awaitReply(entry, ''), isRolledBack: true };
+      // For a holder that sends no token, only the count shows that its request is waiting again.
+      if (entry === undefined || (until === 'lost' && entry.token === 0 && grants.clock.changes < change))
+        throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} was lost or released`);
       if (entry.token === 0) holder = this.blockingHolder(attempt, options);
       return hasHappened(until, grants, entry) ? this.#awaitReply(entry, holder) : undefined;
     };
     const late = (): AwaitReply =>
       this.#awaitReply(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [], names: [] }, holder);
-    return this.#until({ name, action, options, check, end: { at: deadline, late } });
+    return this.#until({ name, action, options, check, caughtUp, end: { at: deadline, late } });
   }
 
   /** Like `granted`, without a deadline. Calls `onEnd` once, possibly at once. Returns a function that cancels it. */
@@ -282,7 +302,7 @@ export class NodeGrantMember {
   }
 
   /** Runs `check` now and on each change to the lock until it returns a value. Rejects if permission is revoked. */
-  #until<T>({ name, action, options, check, end }: GrantWait<T>): Promise<T> {
+  #until<T>({ name, action, options, check, caughtUp, end }: GrantWait<T>): Promise<T> {
     const signal = options?.signal;
     const allowed = (): T | undefined => {
       this.#requests.assertAllowed(action, options);
@@ -298,12 +318,17 @@ export class NodeGrantMember {
         } catch (error) {
           reject(error);
         }
-        for (const cleanUp of cleanUps) cleanUp();
+        for (const cleanUp of cleanUps.splice(0)) cleanUp();
       };
       const giveUp = (): void =>
         settle(() => {
           throw signal?.reason ?? new QuorateError('CANCELED');
         });
+      // A failed read proves nothing, so the wait continues.
+      caughtUp?.then(
+        () => settle(allowed),
+        () => undefined,
+      );
       if (signal?.aborted === true) {
         giveUp();
         return;
@@ -359,6 +384,8 @@ export class NodeGrantMember {
 }
 
 interface GrantWait<T> {
+  /** A read after which `check` runs again. */
+  readonly caughtUp?: Promise<void> | undefined;
   readonly name: ByteString;
   readonly action: Action;
   readonly options: RequestOptions | undefined;

@@ -7,21 +7,23 @@ import type { RaftNode } from '../node/raft-node.js';
 import type { Action } from '../state/auth/authorize.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import type { Caller } from '../state/model/caller.js';
-import type { GrantEntry } from '../state/model/grant-entry.js';
+import { type GrantEntry, hasToken } from '../state/model/grant-entry.js';
 
 export interface AwaitRequest {
   readonly attempt: string;
   readonly name: ByteString;
   /**
    * The cluster-wide count of lock changes, from the acquire response. A member whose own count is lower may not have
-   * applied the acquire request yet.
+   * applied the acquire request yet, or its cluster has lost data.
    */
   readonly change: number;
+  /** The fencing token that the client had received at `change`. SDKs before 0.7.0 do not send it. */
+  readonly token?: number;
   /** The awaited event: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
   readonly until: 'granted' | 'wanted' | 'lost';
 }
 
-/** `dropped` means that this member cannot follow the request: its state is too old, or the caller lacks permission. */
+/** `dropped` means that a long poll must decide: the local state is too old or rolled back, or permission is missing. */
 export type SubscriptionEnd = 'lost' | 'dropped' | { readonly entry: GrantEntry; readonly holder: string };
 
 /** The holder of a lock before the command that is being applied. Traces link a waiter to that holder. */
@@ -66,13 +68,18 @@ export class GrantSubscriptions {
     return cancel;
   }
 
-  #endOf({ attempt, name, change, until }: AwaitRequest, place: number, caller: Caller): SubscriptionEnd | undefined {
+  #endOf(
+    { attempt, name, change, until, token }: AwaitRequest,
+    place: number,
+    caller: Caller,
+  ): SubscriptionEnd | undefined {
     const { machine } = this.#node;
     const isAllowed = (action: Action): boolean => machine.authorize(caller, action) === undefined;
     if (!isFresh(this.#node, change)) return 'dropped';
     if (!isAllowed({ kind: 'awaitGrant', attempt, name })) return 'dropped';
     const entry = machine.grants.find(attempt);
     if (entry?.place !== place) return 'lost';
+    if (lacksToken(entry, token)) return 'dropped';
     if (!hasHappened(until, machine.grants, entry)) return undefined;
     if (until === 'wanted') return { entry, holder: '' };
     const holder = this.#lastHolders.get(name)?.attempt ?? '';
@@ -104,6 +111,11 @@ export class GrantSubscriptions {
 /** Whether the member is serving and has applied at least `change` changes, counted over all locks. */
 export function isFresh({ isServing, machine }: RaftNode, change: number): boolean {
   return isServing && machine.grants.clock.changes >= change;
+}
+
+/** Whether a request that its client holds with `token` is waiting, or was granted with another token. */
+export function lacksToken(entry: GrantEntry, token: number | undefined): boolean {
+  return token !== undefined && (entry.token === 0 || !hasToken(entry, token));
 }
 
 /** Whether the awaited event has happened to a request that still exists. */

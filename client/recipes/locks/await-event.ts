@@ -22,9 +22,9 @@ export interface EventOptions extends CallOptions {
 }
 
 /**
- * Resolves with the state of the request once it is granted or wanted, as `fields.until` selects, or with undefined once
- * the cluster no longer has the request. Continues through outages. Rejects with DEADLINE_EXCEEDED, CANCELED, or a
- * permanent error such as CLOSED or PERMISSION_DENIED.
+ * Resolves with the state of the request once it is granted or wanted, as `fields.until` selects, or rolled back. Resolves
+ * with undefined once the cluster no longer has the request. Continues through outages. Rejects with DEADLINE_EXCEEDED,
+ * CANCELED, or a permanent error such as CLOSED or PERMISSION_DENIED.
  */
 export async function awaitEvent(
   deps: EventDeps,
@@ -47,6 +47,7 @@ export async function awaitEvent(
         // A request in a variable would keep its block of the Buffer pool for the whole wait.
         deps.caller.call(withSpan(options.tracer, grantAwait(fields, subscribe)), callOptions),
       );
+      if (state.isRolledBack === true) return state;
       if (until === 'granted' ? state.token > 0 : until === 'wanted' && state.isWanted) return state;
       options.tracer?.waitsFor(state.holder);
       pending = state.notice;

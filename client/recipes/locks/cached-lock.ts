@@ -124,7 +124,10 @@ export class CachedLock {
     };
     ended.signal.addEventListener('abort', forget, { once: true });
     // Caching also ends when another client waits for the lock. A current use is not interrupted.
-    awaitEvent(this.#deps, { attempt, name, change, until: 'wanted' }, { signal: ended.signal }).then(onLost, onLost);
+    awaitEvent(this.#deps, { attempt, name, change, token, until: 'wanted' }, { signal: ended.signal }).then(
+      onLost,
+      onLost,
+    );
     return entry;
   }
 

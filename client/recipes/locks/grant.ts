@@ -60,6 +60,7 @@ const JEOPARDY_SHARE = 1 / 3;
 const UNPROVEN =
   'the release got no response, and the lease does not prove that the lock was held while the callback ran';
 const REMOVED = 'the grant was removed in the cluster';
+const ROLLED_BACK = 'the cluster has lost data, and was rolled back to a state before the grant';
 
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
@@ -472,18 +473,21 @@ export class Grant implements AsyncDisposable {
   async #watchLoss(): Promise<void> {
     // A slow release must not cause a further request.
     if (this.#isPending) await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
-    if ((await this.#await('lost')) === 'lost') this.#on('gone');
+    const event = await this.#await('lost');
+    // The cluster still has a rolled-back request, which would block the lock for as long as the lease lives.
+    if (event === 'rolledBack') this.forfeit(ROLLED_BACK);
+    if (event !== undefined) this.#on('gone');
   }
 
   /** Resolves with the event that the cluster reports, or with undefined if the wait ends without one. */
-  #await(until: 'wanted' | 'lost'): Promise<'wanted' | 'lost' | undefined> {
-    const { deps, attempt, names, change } = this.#args;
+  #await(until: 'wanted' | 'lost'): Promise<'wanted' | 'lost' | 'rolledBack' | undefined> {
+    const { deps, attempt, names, change, token } = this.#args;
     return awaitEvent(
       deps,
-      { attempt, name: names[0] as Buffer, change, until },
+      { attempt, name: names[0] as Buffer, change, token, until },
       { signal: this.#watching.signal },
     ).then(
-      (state) => (state === undefined ? 'lost' : 'wanted'),
+      (state) => (state === undefined ? 'lost' : state.isRolledBack === true ? 'rolledBack' : 'wanted'),
       () => undefined,
     );
   }

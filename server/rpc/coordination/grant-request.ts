@@ -68,9 +68,15 @@ export function forceFrom({ name, token }: GrantForceRequest): GrantForceCommand
   return { kind: 'grantForce', name: nameFrom(name), token: tokenFrom(token) };
 }
 
-export function placeFrom({ attempt, name, change, untilLost, untilWanted }: GrantAwaitRequest): AwaitRequest {
+export function placeFrom({ attempt, name, change, untilLost, untilWanted, token }: GrantAwaitRequest): AwaitRequest {
   const until = untilLost ? 'lost' : untilWanted ? 'wanted' : 'granted';
-  return { attempt: attemptFrom(attempt), name: nameFrom(name), change: changeFrom(change), until };
+  return {
+    attempt: attemptFrom(attempt),
+    name: nameFrom(name),
+    change: changeFrom(change),
+    until,
+    ...(token !== undefined && { token: tokenFrom(token) }),
+  };
 }
 
 export function readKeysFrom({ read }: GrantAcquireRequest | GrantAwaitRequest): readonly ByteString[] {

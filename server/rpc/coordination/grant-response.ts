@@ -30,7 +30,7 @@ export function acquireToWire(reply: AcquireReply): GrantAcquireResponse {
 }
 
 export function awaitToWire(reply: AwaitReply): GrantAwaitResponse {
-  return { wanted: reply.isWanted, ...grantToWire(reply) };
+  return { wanted: reply.isWanted, rolledBack: reply.isRolledBack, ...grantToWire(reply) };
 }
 
 function grantToWire({ header, token, slots, change, holder = '' }: GrantReply) {

@@ -147,6 +147,34 @@ describe('a server-side lock', () => {
     expect(await cluster.run(next.grants.acquire(acquire('c', 1n)))).toMatchObject({ place: 3, token: 3 });
   });
 
+  it.each(['unknown', 'waiting'])(
+    'is not reported as lost by a lagging member to which its holder is %s',
+    async (seen) => {
+      const leader = await startCluster();
+      const lagging = cluster.followers()[0] as RunningMember;
+      await cluster.run(leader.grants.acquire(acquire('a', await lease(leader, 1n))));
+      if (seen === 'waiting') await cluster.run(leader.grants.acquire(acquire('b', 1n)));
+      await cluster.quiet();
+      cluster.isolate(lagging.node.id);
+      await cluster.run(leader.grants.release(release('a')));
+      const { change, token } = await cluster.run(leader.grants.acquire(acquire('b', 1n)));
+      const poll = () => lagging.grants.granted({ attempt: 'b', name: 'n', change, token, until: 'lost' });
+      expect(await cluster.run(poll())).not.toHaveProperty('isRolledBack');
+      const catchingUp = poll();
+      cluster.heal();
+      expect(await cluster.run(catchingUp)).toMatchObject({ token });
+      expect(await catchingUp).not.toHaveProperty('isRolledBack');
+    },
+  );
+
+  it('is reported as lost to a holder without a token whose request waits again after a rollback', async () => {
+    const leader = await startCluster(1);
+    await cluster.run(leader.grants.acquire(acquire('a', await lease(leader, 1n))));
+    const { change } = await cluster.run(leader.grants.acquire(acquire('b', 1n)));
+    const poll = leader.grants.granted({ attempt: 'b', name: 'n', change: change + 1, until: 'lost' });
+    expect(await cluster.run(codeOf(poll))).toBe('GRANT_NOT_FOUND');
+  });
+
   it('that passes to a waiter on a partitioned member notifies the waiter once the member catches up', async () => {
     const leader = await startCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     const cutOff = cluster.followers()[0] as RunningMember;

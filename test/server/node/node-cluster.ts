@@ -259,6 +259,12 @@ export class NodeCluster {
     return disk;
   }
 
+  /** Copies a member's disk, and returns a function that restores the copy while the member is down. */
+  copyDisk(id: bigint): () => void {
+    const content = this.disk(id).table.clone();
+    return () => void this.#disks.set(id, new MemoryDisk({}, content));
+  }
+
   probe(id: bigint): DiskProbe {
     const probe = this.#probes.get(id) ?? { beforeWrite: noop, beforeSync: noop };
     this.#probes.set(id, probe);

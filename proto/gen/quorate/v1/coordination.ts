@@ -185,8 +185,8 @@ export interface GrantAwaitRequest {
   /** The name of one of the locks in the acquire request. */
   name: Buffer;
   /**
-   * The `change` counter from the Acquire response. A member whose own counter is lower has not applied the acquire
-   * request yet, so it waits instead of reporting that the request does not exist.
+   * The `change` counter from the Acquire response. A member whose own counter is lower catches up with the leader
+   * before it reports that the request does not exist.
    */
   change: bigint;
   /** Instead of waiting to acquire the lock, wait until it is lost or released, which is reported as GRANT_NOT_FOUND. */
@@ -199,6 +199,8 @@ export interface GrantAwaitRequest {
     | undefined;
   /** With `subscribe`: the `read` keys of the acquire request. */
   read: Buffer[];
+  /** The fencing token, if the client holds the lock. `change` must be from the response with the token. Since 0.7.0. */
+  token?: bigint | undefined;
 }
 
 /** The state of an acquire request. If it was lost or released, the call fails with GRANT_NOT_FOUND instead. */
@@ -225,7 +227,14 @@ export interface GrantAwaitResponse {
     | boolean
     | undefined;
   /** Only in a GrantNotice. See `GrantAcquireResponse.values`. */
-  values?: Buffer | undefined;
+  values?:
+    | Buffer
+    | undefined;
+  /**
+   * True if the acquire request does not have the client's `token`, because the cluster has lost data. The client has
+   * lost the lock, and must release the request. Never set in a GrantNotice.
+   */
+  rolledBack?: boolean | undefined;
 }
 
 /**
@@ -870,6 +879,7 @@ function createBaseGrantAwaitRequest(): GrantAwaitRequest {
     untilWanted: false,
     subscribe: undefined,
     read: [],
+    token: undefined,
   };
 }
 
@@ -898,6 +908,12 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
     }
     for (const v of message.read) {
       writer.uint32(58).bytes(v!);
+    }
+    if (message.token !== undefined) {
+      if (BigInt.asUintN(64, message.token) !== message.token) {
+        throw new globalThis.Error("value provided for field message.token of type uint64 too large");
+      }
+      writer.uint32(64).uint64(message.token);
     }
     return writer;
   },
@@ -971,6 +987,14 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
             message.read.push(Buffer.from(reader.bytes()));
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.token = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -995,6 +1019,7 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
     message.untilWanted = object.untilWanted ?? false;
     message.subscribe = object.subscribe ?? undefined;
     message.read = object.read?.map((e) => e) || [];
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : undefined;
     return message;
   },
 };
@@ -1009,6 +1034,7 @@ function createBaseGrantAwaitResponse(): GrantAwaitResponse {
     holder: "",
     subscribed: undefined,
     values: undefined,
+    rolledBack: undefined,
   };
 }
 
@@ -1047,6 +1073,9 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
     }
     if (message.values !== undefined) {
       writer.uint32(66).bytes(message.values);
+    }
+    if (message.rolledBack !== undefined) {
+      writer.uint32(72).bool(message.rolledBack);
     }
     return writer;
   },
@@ -1138,6 +1167,14 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
             message.values = Buffer.from(reader.bytes());
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.rolledBack = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1165,6 +1202,7 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
     message.holder = object.holder ?? "";
     message.subscribed = object.subscribed ?? undefined;
     message.values = object.values ?? undefined;
+    message.rolledBack = object.rolledBack ?? undefined;
     return message;
   },
 };

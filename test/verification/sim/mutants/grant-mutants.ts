@@ -207,7 +207,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: MEMBER,
-        find: '      if (!isFresh(this.#node, change)) return undefined;',
+        find: '      if (!isFresh(this.#node, changeMin)) return undefined;',
         replace: '      if (!isFresh(this.#node, 0)) return undefined;',
       },
     ],
