@@ -21,6 +21,7 @@ import { openBackupFile } from '../storage/etcd-snapshot/backup-file.js';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import type { RestoredState } from '../storage/etcd-snapshot/restored-state.js';
 import { HeapEstimate } from './heap-estimate.js';
+import { HolderWait } from './holder-wait.js';
 import { type PendingJob, pendingRestoreOf, pendingSummary } from './pending-restore.js';
 import { replaceData } from './replace-data.js';
 import type { RestoreArgs } from './restore-args.js';
@@ -62,13 +63,17 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     const identity = { clusterId, memberId: randomId() };
     const leased = new LeasedKeys();
     const heap = new HeapEstimate();
+    const wait = new HolderWait();
     const restored = await restoreMember({
       newEngine: () => createEngine(name, location, { isBulkLoad: true }),
       identityFile: directory.identityFile,
       identity,
       clear: () => rm(location, { recursive: true, force: true }),
       backup,
-      onWrite: (write) => heap.add(write),
+      onWrite: (write) => {
+        heap.add(write);
+        wait.add(write);
+      },
       verify,
       pendingRestore,
       members: restoredMembers(config, identity),
@@ -79,7 +84,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       lastReservedId: LAST_RESERVED,
       ...(bumpRevision !== undefined && { bumpRevision }),
     });
-    return [...summarizeRestore(restored, heap, config, identity), ...pendingSummary(pendingRestore)];
+    return [...summarizeRestore(restored, heap, wait, config, identity), ...pendingSummary(pendingRestore)];
   } finally {
     await opened.close();
   }
@@ -104,6 +109,7 @@ function restoredMembers(
 function summarizeRestore(
   { revision, found, warnings }: RestoredState,
   heap: HeapEstimate,
+  wait: HolderWait,
   { name, dataDir, smallRevisions }: ServerConfig,
   { clusterId, memberId }: MemberIdentity,
 ): readonly string[] {
@@ -111,6 +117,7 @@ function summarizeRestore(
   return [
     `restored revision ${found.revision}: ${revisions} key revisions, ${leases} leases, ${users} users, ${locks} locks`,
     ...heap.describe(heapLimitBytes()),
+    wait.describe(),
     ...warnings,
     ...(smallRevisions === true && revision > SMALL_REVISION_MAX
       ? ['warning: --small-revisions has no effect: the revision already has more than 14 digits, and never goes back']

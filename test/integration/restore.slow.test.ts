@@ -57,6 +57,7 @@ describe('a cluster restored from a backup', () => {
     expect(result).toMatchObject({ reason: 'stopped', error: '' });
     expect(result.out).toContain(`restored revision ${kept.revision}`);
     expect(result.out).toContain('1 locks');
+    expect(result.out).toMatch(/earlier lock holders can keep working .* has leases of up to 10 s\n/);
 
     const next = await connect(await start('restored'));
     const found = await next.kv.get('k');
