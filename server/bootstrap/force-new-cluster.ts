@@ -11,8 +11,10 @@ import type { Entry } from '../raft/types.js';
 import { randomId } from '../rpc/admin/random-id.js';
 import { levelOf } from '../state/command-level.js';
 import type { ChangeMemberCommand, Command } from '../state/model/command.js';
+import type { StateMachine } from '../state/state-machine.js';
 import { forcedIdentity, type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
+import { forcedWrites } from './forced-state.js';
 import { removedError } from './removal.js';
 import { decide } from './rules/decide.js';
 
@@ -22,8 +24,10 @@ export interface ForceNewClusterDeps {
   /** The current content of the identity file. */
   readonly identity: StoredIdentity;
   readonly loaded: LoadedMember;
-  /** The ids of the members in the applied state. */
-  readonly members: readonly bigint[];
+  /** The applied state. If the flag takes effect, it is outdated and must be loaded again. */
+  readonly machine: StateMachine;
+  /** The wall time, from which the new fencing tokens are derived. */
+  readonly nowMs: number;
   readonly isWanted: boolean;
   /** Resolves with the name of a running peer, or undefined if none responds. */
   readonly findLivePeer: () => Promise<string | undefined>;
@@ -32,6 +36,9 @@ export interface ForceNewClusterDeps {
 
 const HOW =
   'To continue with this member alone, stop all other members, start it once without the flag, and then with it';
+const TOKENS =
+  'fencing tokens of locks continue above all earlier ones, but earlier holders can keep working for their ttl. ' +
+  'Revisions, which are the tokens of jobs and partitions, repeat if writes were lost: to raise them, back up this cluster and restore it';
 
 /**
  * Applies `--force-new-cluster` once and records that in the identity file. If the flag is left in place, later starts
@@ -47,7 +54,7 @@ export async function forceNewCluster(deps: ForceNewClusterDeps): Promise<Loaded
   if (obstacle !== undefined) logger.error(`force-new-cluster is ignored: ${obstacle}`);
   const decision = decide({ kind: 'used', identity, isForced: isNew && obstacle === undefined, random: randomId() });
   if (decision.kind === 'force') {
-    const alone = await removeOtherMembers(deps, decision.clusterId);
+    const alone = await saveNewCluster(deps, decision.clusterId);
     await writeIdentity(identityFile, forcedIdentity(identity, decision.clusterId));
     return alone;
   }
@@ -70,14 +77,19 @@ function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boole
   return hardState.term === 0 && entries.length === 0 && applied.index === logStart.index;
 }
 
-async function removeOtherMembers(
-  { store, loaded, members, logger }: ForceNewClusterDeps,
+/**
+ * Removes the other members and raises the fencing tokens, in one atomic write. No log command raises the tokens, so the
+ * write also discards the log: a member of any release that joins later then receives a snapshot.
+ */
+async function saveNewCluster(
+  { store, loaded, machine, nowMs, logger }: ForceNewClusterDeps,
   clusterId: bigint,
 ): Promise<LoadedMember> {
   const { memberId, boot, entries, logStart } = loaded;
   const term = loaded.hardState.term + 1;
   // Log entries that are not applied yet may add further members, which must be removed too.
   const logged = entries.flatMap((one) => (one.kind === 'conf' ? membersOf(one.conf) : []));
+  const members = machine.members().map(({ id }) => id);
   const others = [...new Set([...members, ...logged])].filter((id) => id !== memberId).sort(compareBigints);
   const removals = others.map(
     (id): ChangeMemberCommand => ({ kind: 'changeMember', change: 'remove', id, peerUrls: [] }),
@@ -85,15 +97,16 @@ async function removeOtherMembers(
   const [first] = removals;
   const commands: readonly Command[] =
     first === undefined ? [] : [{ kind: 'raiseLevel', level: levelOf(first) }, ...removals];
-  const entry: Entry = {
-    kind: 'conf',
-    term,
-    index: (entries.at(-1)?.index ?? logStart.index) + 1,
-    data: encodeBatch(commands.map((command) => encodeCommand({ member: memberId, boot, seq: 0 }, command))),
-    conf: { voters: [memberId], learners: [] },
-  };
-  const hardState = { ...loaded.hardState, term, vote: memberId };
-  await store.save({ hardState, entries: [entry], clusterId }, { sync: true });
+  const index = (entries.at(-1)?.index ?? logStart.index) + 1;
+  const start = { term, index, conf: { voters: [memberId], learners: [] } };
+  const data = encodeBatch(commands.map((command) => encodeCommand({ member: memberId, boot, seq: 0 }, command)));
+  const entry: Entry = { kind: 'conf', ...start, data };
+  const writes = forcedWrites(machine, [...entries.slice(loaded.applied.index - logStart.index), entry], nowMs);
+  const applied = { ...start, revision: machine.revision, level: machine.level };
+  const hardState = { term, vote: memberId, commit: index };
+  // The operator accepts this member's state, and the new applied point clears a record that the state has diverged.
+  await store.save({ hardState, entries: [entry], state: { writes, applied }, clusterId }, { sync: true });
   logger.warn('this member is now the only member of its cluster', { clusterId, removed: others });
-  return { ...loaded, clusterId, hardState, entries: [...entries, entry] };
+  logger.warn(TOKENS);
+  return { clusterId, memberId, boot, hardState, logStart: start, entries: [], applied };
 }

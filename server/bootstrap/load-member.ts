@@ -57,18 +57,18 @@ export async function loadMember(
     identityFile,
     identity: guard.identity,
     loaded: found,
-    members: machine.members().map(({ id }) => id),
+    machine,
+    nowMs: context.clock.wallTime(),
     isWanted: config.forceNewCluster,
     findLivePeer: () =>
       findLivePeer({ config, identity, members: machine.memberRecords(), certificates, logger, signal }),
     logger,
   });
   if (forced !== found) {
-    // With --force-new-cluster the operator accepts this member's state, so clear the record that it has diverged.
-    if (found.divergedIndex !== undefined) await store.markDiverged(0);
+    machine.discardData();
     const newIdentity = forcedIdentity(guard.identity, forced.clusterId);
     const newGuard = new SplitGuard({ config, identityFile, identity: newIdentity, certificates, logger });
-    return { loaded: forced, machine, bootstrapDisks, guard: newGuard };
+    return { loaded: forced, machine: await loadState(store, heap), bootstrapDisks, guard: newGuard };
   }
   checkLogFault(identity.logFault);
   if (found.divergedIndex === undefined) return { loaded: found, machine, bootstrapDisks, guard };

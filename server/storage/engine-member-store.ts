@@ -138,6 +138,10 @@ export class EngineMemberStore implements MemberStore {
     if (batch.maintenance !== undefined) pushAll(ops, encode(this.#generation, batch.maintenance).ops);
     if (batch.trimTo !== undefined) this.#saveTrim(ops, batch.trimTo);
     if (batch.clusterId !== undefined) {
+      assert(sync && this.#applied.index === this.#lastIndex, 'a new cluster starts from a durable, fully applied log');
+      const { index, term, conf } = this.#applied;
+      this.#logStart = { index, term, conf };
+      ops.push(activeOp({ generation: this.#generation, logStart: this.#logStart }));
       this.#opened = { ...this.#opened, clusterId: batch.clusterId };
       ops.push(identityOp(this.#opened, this.#version));
     }

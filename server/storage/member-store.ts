@@ -48,7 +48,7 @@ export interface SaveBatch {
   readonly maintenance?: readonly StateWrite[];
   /** Discards the log up to and including this entry. The state applied up to it must already be durable. */
   readonly trimTo?: SnapshotMeta;
-  /** Replaces the cluster ID, for `--force-new-cluster`. */
+  /** For `--force-new-cluster`: replaces the cluster ID and discards the log, all of which `state` must have applied. */
   readonly clusterId?: bigint;
 }
 
@@ -156,10 +156,7 @@ export interface MemberStore {
    * counted on them. Rejects with SnapshotError if the snapshot is older than the start of the log.
    */
   replaceState(loaded: LoadedMember): Promise<LoadedMember>;
-  /**
-   * Durably records that the state differs from the peers' at `index`. Replacing the state, or index 0, clears the
-   * record.
-   */
+  /** Durably records that the state differs from the peers' at `index`, until it is replaced or a new cluster is forced. */
   markDiverged(index: LogIndex): Promise<void>;
   close(): Promise<void>;
 }

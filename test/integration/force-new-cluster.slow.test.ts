@@ -1,39 +1,76 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { forceNewCluster } from '../../server/bootstrap/force-new-cluster.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import { decodeCommand } from '../../server/node/codec/command-codec.js';
-import { commandsIn } from '../../server/node/codec/entry-batch.js';
+import { rebuildState } from '../../server/node/apply/rebuild.js';
+import { encodeCommand } from '../../server/node/codec/command-codec.js';
 import type { Entry } from '../../server/raft/types.js';
+import type { Command } from '../../server/state/model/command.js';
+import { numberAt } from '../../server/storage/data-dir/bootstrap-disks.js';
+import { MemoryIdentityFile, readIdentity } from '../../server/storage/data-dir/identity.js';
+import { EngineError } from '../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
-import { MemoryIdentityFile, readIdentity } from '../../server/storage/data-dir/identity.js';
-import { forceNewCluster } from '../../server/bootstrap/force-new-cluster.js';
+import { acquire } from '../server/state/grant-commands.js';
 import { hard, MEMBER, openStore, SYNC } from '../server/storage/member-kit.js';
 
-it('--force-new-cluster also removes members that appear only in unapplied log entries', async () => {
+const NOW_MS = Date.UTC(2027, 0);
+const encoded = (command: Command) => encodeCommand({ member: MEMBER, boot: 1, seq: 0 }, command);
+const UNAPPLIED: readonly Entry[] = [
+  {
+    kind: 'conf',
+    index: 1,
+    term: 1,
+    data: encoded({ kind: 'changeMember', change: 'add', id: 9n, peerUrls: ['http://m9:2380'] }),
+    conf: { voters: [1n, MEMBER], learners: [9n] },
+  },
+  { kind: 'normal', index: 2, term: 1, data: encoded({ kind: 'leaseGrant', id: 1n, ttlMs: 10_000 }) },
+  { kind: 'normal', index: 3, term: 1, data: encoded(acquire('a', 1n)) },
+];
+
+/** Creates a member with an unapplied log. The returned function cuts its power, and loads it again. */
+async function createMember() {
   const identityFile = new MemoryIdentityFile();
-  const store = await openStore(new MemoryEngine(new MemoryDisk()), { identityFile });
-  const found = await store.load();
-  const conf = { voters: [1n, MEMBER], learners: [9n] };
-  const entries: readonly Entry[] = [{ kind: 'conf', index: 1, term: 1, data: Buffer.alloc(0), conf }];
-  await store.save({ hardState: hard(1, 1), entries }, SYNC);
-  const identity = await readIdentity(identityFile);
-  if (identity === undefined) throw new Error('no identity');
-  const alone = await forceNewCluster({
-    store,
-    identityFile,
-    identity,
-    loaded: { ...found, hardState: hard(1, 1), entries },
-    members: [1n, MEMBER],
-    isWanted: true,
-    findLivePeer: async () => undefined,
-    logger: silentLogger,
+  let disk = new MemoryDisk();
+  const restart = async (keepUnsynced = 0) => {
+    disk = disk.crash({ keepUnsynced });
+    const store = await openStore(new MemoryEngine(disk), { identityFile, name: 'me' });
+    const loaded = await store.load();
+    const machine = await rebuildState(store);
+    const identity = await readIdentity(identityFile);
+    if (identity === undefined) throw new Error('no identity');
+    const deps = { store, identityFile, identity, loaded, machine, isWanted: true, logger: silentLogger };
+    const force = (nowMs = NOW_MS) => forceNewCluster({ ...deps, nowMs, findLivePeer: async () => undefined });
+    return { disk, store, loaded, machine, force };
+  };
+  await (await restart()).store.save({ hardState: hard(1, 1), entries: UNAPPLIED }, SYNC);
+  return restart;
+}
+
+describe('--force-new-cluster', () => {
+  it('also removes members that appear only in unapplied log entries', async () => {
+    const restart = await createMember();
+    await (await restart()).force();
+    const { machine } = await restart();
+    expect(machine.members().map(({ id }) => id)).toEqual([MEMBER]);
+    expect(machine.removedMembers).toContain(9n);
   });
-  const commands = alone.entries
-    .slice(1)
-    .flatMap(({ data }) => [...commandsIn(data)].map((one) => decodeCommand(one).command));
-  expect(commands.map((command) => (command.kind === 'changeMember' ? command.id : command.kind))).toEqual([
-    'raiseLevel',
-    1n,
-    9n,
-  ]);
+
+  it('raises the fencing tokens even if the clock shows 1970', async () => {
+    const restart = await createMember();
+    await (await restart()).force(0);
+    expect((await restart()).machine.grants.clock.lastToken).toBeGreaterThan(10 ** 12);
+  });
+
+  it.each([0, 1])('raises the tokens once if the flag stays on after a crash that keeps %i writes', async (kept) => {
+    const restart = await createMember();
+    const first = await restart();
+    first.disk.failNextSync(new EngineError('IO', 'power cut'));
+    await expect(first.force()).rejects.toThrow('power cut');
+    await (await restart(kept)).force();
+    await (await restart()).force();
+    const { machine, loaded } = await restart();
+    expect(machine.grants.clock.lastToken).toBe(numberAt(NOW_MS));
+    expect(machine.grants.find('a')).toMatchObject({ token: 1 });
+    expect(loaded).toMatchObject({ entries: [], logStart: { index: 4, conf: { voters: [MEMBER] } } });
+  });
 });

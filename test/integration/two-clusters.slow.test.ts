@@ -1,5 +1,6 @@
 /** Operator mistakes that could leave two clusters or histories at the same addresses, with real members. */
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
@@ -81,10 +82,10 @@ async function machines({ expect, onTestFinished }: TestContext) {
     listed: `--initial-cluster=${list}`,
     logged: (name: Name, text: string) => expect.poll(() => logs[name], { timeout: 30_000 }).toContain(text),
     identity: async (name: Name) => JSON.parse(await readFile(join(folder, name, 'identity.json'), 'utf8')),
-    async restore(name: Name, flags: readonly string[], command = restore): Promise<void> {
+    async restore(name: Name, flags: readonly string[], command = restore, file = backup): Promise<void> {
       await erase(name);
       const own = [`--name=${name}`, `--data-dir=${join(folder, name)}`, `--listen-peer-urls=${urls[name]}`];
-      expect(await runCommand(command, [backup, ...own, ...flags])).toMatchObject({ reason: 'stopped' });
+      expect(await runCommand(command, [file, ...own, ...flags])).toMatchObject({ reason: 'stopped' });
     },
     async runOriginal(): Promise<void> {
       for (const server of await Promise.all(NAMES.map((name) => start(name)))) await write(server, 'original');
@@ -106,6 +107,13 @@ async function write(server: RunningServer, value: string): Promise<void> {
   const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
   await client.kv.put('k', value);
   await client.close();
+}
+
+async function writeUnderLock(server: RunningServer): Promise<{ token: number; revision: number }> {
+  await using client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
+  return await client
+    .mutex('m')
+    .run(async ({ token }) => ({ token, revision: (await client.kv.put('k', '')).revision }));
 }
 
 async function read(server: RunningServer): Promise<string | undefined> {
@@ -346,6 +354,54 @@ describe.concurrent('split-brain protection', { timeout: 120_000 }, () => {
 });
 
 describe.concurrent('a member on a restored volume', () => {
+  it('reports the loss of a later lock to a holder whose worker thread still renews the lease', async (context) => {
+    const site = await machines(context);
+    const flags = { ...ALONE, 'listen-client-urls': await url() };
+    await site.start('a', flags);
+    // The thread needs the compiled SDK.
+    const built: { connect: typeof connect } = createRequire(import.meta.url)('../../dist/cjs/client/index.js');
+    const client = await built.connect(flags['listen-client-urls'], {
+      logger: silentLogger,
+      timeout: 30_000,
+      leaseRenewer: 'worker',
+    });
+    context.onTestFinished(() => client.close({ timeout: 0 }));
+    const older = await client.mutex('older').acquire({ ttl: 120_000 });
+    await site.stop('a');
+    const restoreCopy = await site.copy('a');
+    await site.start('a', flags);
+    const later = await client.mutex('later').acquire({ ttl: 120_000 });
+    await site.stop('a');
+    await restoreCopy();
+    await site.start('a', flags);
+    await context.expect.poll(() => [older.state, later.state], { timeout: 30_000 }).toEqual(['held', 'lost']);
+  });
+
+  it('continues above all fencing tokens and revisions after the steps of the runbook', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    await site.runOriginal();
+    const restoreCopy = await site.copy('a');
+    const [, original] = await Promise.all([site.start('a'), site.start('b')]);
+    const lost = await writeUnderLock(original);
+    await site.stop(...NAMES);
+    await Promise.all([restoreCopy(), site.erase('b')]);
+
+    const forced = await site.start('a', { 'force-new-cluster': true });
+    await site.logged('a', 'fencing tokens of locks continue above');
+    const { token } = await writeUnderLock(forced);
+    expect(token).toBeGreaterThan(lost.token);
+    expect(await writeUnderLock(await site.add('b', forced))).toMatchObject({ token: token + 1 });
+
+    const file = join(root, 'forced.db');
+    await writeFile(file, await backUp(forced));
+    await site.stop(...NAMES);
+    await site.restore('a', [], restore, file);
+    const restored = await writeUnderLock(await site.start('a', ALONE));
+    expect(restored.token).toBeGreaterThan(token + 1);
+    expect(restored.revision).toBeGreaterThan(lost.revision + 10 ** 9);
+  });
+
   it('stays out with a newer copy than the majority, until the operator chooses its history', async (context) => {
     const { expect } = context;
     const site = await machines(context);

@@ -154,7 +154,7 @@ export class Applier {
   }
 
   #applyCommand(entry: Entry, { id, command, stamp, caller }: LoggedCommand): void {
-    if (command.kind === 'raiseLevel') this.#checkLevel(command.level);
+    if (command.kind === 'raiseLevel') checkLevel(command.level, this.#deps.knownLevel);
     const { observer } = this.#deps;
     observer?.applying();
     const applied = this.#machine.apply(command, entry.term, entry.index, stamp, caller);
@@ -168,18 +168,17 @@ export class Applier {
     this.#deps.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);
   }
 
-  /** Throws if this release lacks the feature level `level`: it could misread later entries and diverge. */
-  #checkLevel(level: number): void {
-    const { knownLevel } = this.#deps;
-    if (level <= knownLevel) return;
-    throw new NewerReleaseError(`the cluster uses feature level ${level}, this release knows ${knownLevel}`);
-  }
-
   /** Returns the proposal's sequence number if this member proposed it since its last restart. */
   #ownSeq(id: ProposalId): number | undefined {
     const { memberId, boot } = this.#deps.loaded;
     return id.member === memberId && id.boot === boot ? id.seq : undefined;
   }
+}
+
+/** Throws if this release lacks the feature level `level`: it could misread later entries and diverge. */
+export function checkLevel(level: number, knownLevel: number): void {
+  if (level <= knownLevel) return;
+  throw new NewerReleaseError(`the cluster uses feature level ${level}, this release knows ${knownLevel}`);
 }
 
 /** Groups events by revision. An entry that expires several leases creates one revision per lease. */

@@ -9,6 +9,7 @@ import { safeInteger } from '../../lib/integers.js';
 import { LargeMap } from '../../lib/large-map.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/model/result.js';
+import { bumpedCounter, counterWrites, NUMBER_MAX } from '../counter-bump.js';
 import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.js';
 import { BackupError } from '../storage-errors.js';
 import type { LeafElement } from './bolt-page.js';
@@ -60,17 +61,6 @@ export interface RestoredState {
  * this machine's clock is behind or shows 1970.
  */
 const BUMP_MIN = 1_000_000_000;
-/**
- * The minimum that a restore adds to the counters of fencing tokens and IDs, to skip the values issued after the backup
- * was taken. The fastest possible cluster needs four days to issue this many, and the counters remain safe integers
- * even after thousands of restores.
- */
-const COUNTERS_BUMP_MIN = 1_000_000_000_000;
-/**
- * The highest revision, fencing token or ID that a restore may produce. It exceeds the first revision of any new
- * cluster, and leaves 2^49 safe integers for later use.
- */
-const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
 const FIRST_REVISION = 1;
 /** The most leases, users or roles in a backup. etcd has no such limit, but a member keeps each kind in one Map. */
 export const RESTORED_RECORDS_MAX = 4_000_000;
@@ -97,10 +87,8 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   const compactedRevision = bump > 0 ? revision : found.compacted;
   // Clients may know fencing tokens and IDs that were issued after the backup, even if no revision was created since.
   // So these counters are raised even if the restore keeps the revision.
-  const bumped = (number: number): number => {
-    const next = Math.max(number, found.revision) + Math.max(options.bumpRevision ?? 0, COUNTERS_BUMP_MIN);
-    return checkedNumber(Math.max(next, numberAt(options.nowMs)), number);
-  };
+  const bumped = (last: number): number =>
+    checkedNumber(bumpedCounter(Math.max(last, found.revision), options.nowMs, options.bumpRevision), last);
   const { locks, level } = await restoreOwnState(backup, { leases, bumped, isCurrent: history.isCurrent }, write);
   const users = await restoreUsers(backup, options, write);
   const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks };
@@ -288,14 +276,7 @@ async function restoreOwnState(
       await write([{ kind: 'putGrant', entry: { ...record.entry, owner: '' } }]);
     }
   }
-  const { lastPlace, lastToken, changes } = grants;
-  await write([
-    { kind: 'sessionClock', clock: { timeMs: sessions.timeMs, lastId: bumped(sessions.lastId) } },
-    {
-      kind: 'grantClock',
-      clock: { lastPlace: bumped(lastPlace), lastToken: bumped(lastToken), changes: bumped(changes) },
-    },
-  ]);
+  await write(counterWrites(sessions, grants, bumped));
   return { locks, level };
 }
 

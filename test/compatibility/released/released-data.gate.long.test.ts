@@ -20,6 +20,7 @@ import {
   startMember,
   untilServing,
 } from '../../harness/etcd.js';
+import { freePort } from '../../harness/ports.js';
 import type { RunningProcess } from '../../harness/process.js';
 import { needsRocksdb } from '../../harness/rocksdb.js';
 import { RELEASES } from './old-release.js';
@@ -167,6 +168,20 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       }
       await runProgram(specs, 'read');
     });
+
+    if (existsSync(releasedFile(release, 'other-history.tgz')))
+      it('a member with another history stays stopped, and opens with all data with --force-new-cluster', async () => {
+        const [, , stored] = await unpackMembers('other-history', 3, root, release);
+        const spec = { ...(stored as MemberSpec), peerListenUrl: `http://127.0.0.1:${await freePort()}` };
+        const stopped = await startMember('quorate', spec);
+        started.push(stopped);
+        expect(await stopped.exited).toMatchObject({ code: 15 });
+        const forced = await startMember('quorate', spec, ['--force-new-cluster']);
+        started.push(forced);
+        await untilServing(forced, spec.endpoint);
+        const { clusterId, ...content } = await recorded('other-history');
+        expect(await contentOf(spec)).toEqual({ ...content, clusterId: expect.not.stringMatching(clusterId) });
+      });
 
     if (isAbridged) return;
     it("that release's client program writes to a new cluster and reads the data back", async () => {

@@ -29,6 +29,7 @@ export interface OpenOptions extends StateHost {
   readonly identityFile?: IdentityFile;
   readonly clusterId?: bigint;
   readonly memberId?: bigint;
+  readonly name?: string;
   readonly knownLevel?: number;
   readonly migrations?: readonly Migration[];
   readonly firstNumber?: number;
