@@ -169,19 +169,19 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       await runProgram(specs, 'read');
     });
 
-    if (existsSync(releasedFile(release, 'other-history.tgz')))
-      it('a member with another history stays stopped, and opens with all data with --force-new-cluster', async () => {
-        const [, , stored] = await unpackMembers('other-history', 3, root, release);
-        const spec = { ...(stored as MemberSpec), peerListenUrl: `http://127.0.0.1:${await freePort()}` };
-        const stopped = await startMember('quorate', spec);
-        started.push(stopped);
-        expect(await stopped.exited).toMatchObject({ code: 15 });
-        const forced = await startMember('quorate', spec, ['--force-new-cluster']);
-        started.push(forced);
-        await untilServing(forced, spec.endpoint);
-        const { clusterId, ...content } = await recorded('other-history');
-        expect(await contentOf(spec)).toEqual({ ...content, clusterId: expect.not.stringMatching(clusterId) });
-      });
+    const conflicting = ['other-history'].filter((archive) => existsSync(releasedFile(release, `${archive}.tgz`)));
+    it.for(conflicting)('%s exits with code 15, and opens whole with --force-new-cluster', async (archive) => {
+      const [, , stored] = await unpackMembers(archive, 3, root, release);
+      const spec = { ...(stored as MemberSpec), peerListenUrl: `http://127.0.0.1:${await freePort()}` };
+      const stopped = await startMember('quorate', spec);
+      started.push(stopped);
+      expect(await stopped.exited).toMatchObject({ code: 15 });
+      const forced = await startMember('quorate', spec, ['--force-new-cluster']);
+      started.push(forced);
+      await untilServing(forced, spec.endpoint);
+      const { clusterId, ...content } = await recorded(archive);
+      expect(await contentOf(spec)).toEqual({ ...content, clusterId: expect.not.stringMatching(clusterId) });
+    });
 
     if (isAbridged) return;
     it("that release's client program writes to a new cluster and reads the data back", async () => {

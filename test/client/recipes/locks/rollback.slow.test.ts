@@ -14,7 +14,8 @@ const KINDS = {
   rwLock: (client: Client) => client.rwLock('n').read(OPTIONS),
   leadership: (client: Client) =>
     new Promise<{ signal: AbortSignal }>((resolve) => {
-      void client.election('n').lead(({ lostSignal: signal }) => {
+      void client.election('n').lead(({ lostSignal }) => {
+        const signal = lostSignal as AbortSignal;
         resolve({ signal });
         return once(signal, 'abort');
       }, OPTIONS);
