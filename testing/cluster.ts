@@ -133,7 +133,7 @@ export class VirtualCluster implements TestCluster {
     });
     const isAnyPaused = (): boolean => [...this.clients.values()].some(({ process }) => process.isPaused);
     this.#realCalls = new RealCalls(this.scheduler, this.warnings, isAnyPaused);
-    this.#proxies = new DependencyProxies(this.#realCalls, this.warnings);
+    this.#proxies = new DependencyProxies(this.scheduler, this.#realCalls, this.warnings);
     this.#peers = new PeerNetwork(this.scheduler.time, seed, this.events);
     const ids = Array.from({ length: members }, (_, place) => BigInt(place + 1));
     const deps = {

@@ -74,7 +74,7 @@ export class Scheduler {
   #busyUntil = 0;
   #isSettingTimer = false;
   #isDriving = false;
-  #isFrozen = false;
+  readonly #freezes = new Set<symbol>();
   #watchdog: NodeJS.Timeout | undefined;
   /** Set once the cluster has failed or closed. No event runs afterward. */
   #end: { readonly error: unknown; isReported: boolean } | undefined;
@@ -106,11 +106,11 @@ export class Scheduler {
 
   /** Runs no event, not even of requests in flight, until the returned function is called. */
   freeze(): () => void {
-    this.#isFrozen = true;
+    const freeze = Symbol();
+    this.#freezes.add(freeze);
     this.#wake();
     return () => {
-      this.#isFrozen = false;
-      this.#wake();
+      if (this.#freezes.delete(freeze)) this.#wake();
     };
   }
 
@@ -210,7 +210,7 @@ export class Scheduler {
   /** Runs the next event. Returns false if there is none that may run now. */
   #step(): boolean {
     if (this.#end !== undefined) return false;
-    if (this.#isFrozen) {
+    if (this.#freezes.size > 0) {
       this.#isDriving = false;
       return false;
     }

@@ -1,9 +1,11 @@
 /** The proxies of `trackCalls`. They know no library: a call is I/O if it returns a promise or takes a Node.js callback. */
 import { currentInstance } from '../globals/instance.js';
 import type { InstanceWarnings } from '../instance-warnings.js';
+import type { Scheduler } from '../scheduler.js';
 import type { Place } from '../steps/place.js';
 import { brokenConnection, type Step } from '../steps/process-steps.js';
 import { CallbackProxies } from './callback-proxies.js';
+import { PromiseSubclasses } from './promise-subclasses.js';
 import type { RealCalls } from './real-calls.js';
 import { type CallDeps, TrackedCall } from './tracked-call.js';
 import {
@@ -28,6 +30,7 @@ const LISTENING = /^(on|once|off)$|Listener$/;
 
 export class DependencyProxies {
   readonly #calls: RealCalls;
+  readonly #subclasses: PromiseSubclasses;
   readonly #callDeps: CallDeps;
   readonly #proxies = new WeakMap<object, object>();
   /** The name of the property under which each method was last read. */
@@ -45,8 +48,9 @@ export class DependencyProxies {
     apply: (method, self, args) => this.#apply(method as Method, unwrap(self, 0), args),
   };
 
-  constructor(calls: RealCalls, warnings: InstanceWarnings) {
+  constructor(scheduler: Scheduler, calls: RealCalls, warnings: InstanceWarnings) {
     this.#calls = calls;
+    this.#subclasses = new PromiseSubclasses(scheduler);
     this.#callDeps = {
       calls,
       warnings,
@@ -106,6 +110,7 @@ export class DependencyProxies {
         this.#call('then', undefined, async () => target, [], this.#builtAt.get(target)) as object;
       return (...args: unknown[]) => {
         const promise = start();
+        this.#subclasses.release(target);
         return Reflect.apply(Reflect.get(promise, name) as Method, promise, args);
       };
     }
@@ -194,6 +199,8 @@ export class DependencyProxies {
     this.#synchronousCalls.set(owner, synchronousCalls);
     const result = new TrackedCall(this.#callDeps, synchronousCalls, step, self, name).start(invoke, args);
     const builder = originals.get(result as object);
+    this.#subclasses.waitFor(builder);
+    for (const arg of args) this.#subclasses.release(unwrap(arg, 0));
     // The call that has built the query is another point, at which nothing can be postponed.
     if (builder !== undefined && step !== undefined)
       this.#builtAt.set(builder, { ...step.place, id: `${step.place.id} then` });

@@ -24,7 +24,7 @@ export const originals: WeakMap<object, object> = new WeakMap();
 /** The proxies that stay inside the application's arrays and objects: dependencies, and the data that calls resolve with. */
 export const keptInside: WeakSet<object> = new WeakSet();
 
-/** Returns whether `value` is an ordinary promise. A subclass with its own `then` starts its I/O only when it is awaited. */
+/** Returns whether `value` is an ordinary promise. A subclass with its own `then` may start its I/O only when it is awaited. */
 export function isStarted(value: unknown): value is Promise<unknown> {
   if (!types.isPromise(value)) return false;
   const then = Reflect.get(value, 'then');
@@ -60,7 +60,7 @@ export function isRecord(value: object): boolean {
 }
 
 /** Calls no getter, unlike `Object.values`. */
-function fieldsOf(object: object): unknown[] {
+export function fieldsOf(object: object): unknown[] {
   const names = Reflect.ownKeys(object).filter((name) => name !== 'constructor');
   return names.map((name): unknown => Reflect.getOwnPropertyDescriptor(object, name)?.value);
 }

@@ -1,0 +1,65 @@
+/* oxlint-disable unicorn/no-thenable -- The subject is classes with their own `then`. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import { trackCalls } from '../../testing/index.js';
+import { startCluster } from '../client/fixture.js';
+
+type Work = () => Promise<number>;
+
+class Eager extends Promise<unknown> {
+  override then(...handlers: []): Promise<never> {
+    return super.then<never>(...handlers);
+  }
+}
+
+class Wrapping extends Promise<unknown> {
+  constructor(readonly response: Promise<number>) {
+    super((resolve) => resolve(null));
+  }
+  override then(...handlers: []): Promise<never> {
+    return this.response.then<never>(...handlers);
+  }
+}
+
+class Lazy extends Promise<unknown> {
+  constructor(readonly start: Work) {
+    super(() => undefined);
+  }
+  override then(...handlers: []): Promise<never> {
+    return this.start().then<never>(...handlers);
+  }
+}
+Object.defineProperty(Lazy, Symbol.species, { value: Promise });
+
+async function startCall(promiseOf: (work: Work) => Promise<unknown>) {
+  const cluster = await startCluster({ virtualGlobals: true });
+  const counts = { started: 0, finished: 0 };
+  const work = async () => {
+    counts.started += 1;
+    await sleep(200);
+    return (counts.finished += 1);
+  };
+  const api = trackCalls(cluster, { send: () => promiseOf(work) });
+  const { call } = await cluster.advanceUntil(
+    new Promise<{ call: Promise<unknown> }>((done) => cluster.spawn('a', () => done({ call: api.send() }))),
+  );
+  await cluster.advance(10);
+  return { cluster, counts, call };
+}
+
+describe('a subclass of Promise that a tracked call returns, and that is not awaited,', () => {
+  it.each([
+    ['settles by itself', (work: Work) => new Eager((resolve) => resolve(work()))],
+    ['keeps its request in a field', (work: Work) => new Wrapping(work())],
+  ])('stops virtual time if it %s', async (_, promiseOf) => {
+    const { cluster, counts, call } = await startCall(promiseOf);
+    expect(counts).toEqual({ started: 1, finished: 1 });
+    expect(await cluster.advanceUntil(call)).toBe(1);
+  });
+
+  it('is not started if it starts in `then`', async () => {
+    const { cluster, counts, call } = await startCall((work) => new Lazy(work));
+    expect(counts.started).toBe(0);
+    expect(await cluster.advanceUntil(call)).toBe(1);
+  });
+});
