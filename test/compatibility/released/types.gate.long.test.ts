@@ -37,6 +37,13 @@ const PROGRAM_OF_0_2 = `
   import { test } from 'node:test';
   import { explore } from 'quorate/testing';
   test('failover', () => explore({ seeds: 1 }, () => {}));`;
+/** The two kinds of wrappers that the upgrade steps recommend. */
+const WRAPPERS = `
+  import { type Client, connect, type ConnectOptions, type WithPasswordFile } from 'quorate';
+  export const plain: (target: string, options?: ConnectOptions) => Promise<Client> = connect;
+  export const passwordOf = (options: ConnectOptions): string => (options.auth ? options.auth.password : '');
+  export const both: typeof connect = (target, options?: WithPasswordFile<ConnectOptions>) => connect(target, options);
+  export const derived: Parameters<typeof connect>[1] = { auth: { user: 'app', passwordFile: 'password' } };`;
 
 /** Declarations, in which the newer version adds the text between « and », and the expected findings. */
 const SAMPLES: readonly (readonly [string, ...string[]])[] = [
@@ -109,6 +116,7 @@ beforeAll(() => {
       write(`${version}/program.ts`, PROGRAM),
     ]),
     write('current/older.ts', PROGRAM_OF_0_2),
+    write('current/wrappers.ts', WRAPPERS),
     ...SAMPLES.flatMap(([text], index) => [
       write(`before${index}.d.ts`, `export ${text.replaceAll(/«.*?»/g, '')}`),
       write(`after${index}.d.ts`, `export ${text.replaceAll(/[«»]/g, '')}`),
@@ -140,6 +148,10 @@ describe.each(releases)('the types of release %s', (release) => {
 
 it('a test of node:test can return the promise of explore, as in 0.2.0', () => {
   expect(errorsOf('current/older.ts')).toEqual([]);
+});
+
+it('a wrapper of connect compiles with and without support for password files', () => {
+  expect(errorsOf('current/wrappers.ts')).toEqual([]);
 });
 
 describe('TypeChanges', () => {
