@@ -2,9 +2,11 @@
 import fc from 'fast-check';
 import { disableAsyncStorages } from './async-storages.js';
 import { firstSeed, runs } from './seed.js';
+import { failOnWarnings } from './warnings.js';
 import './worker-end.js';
 
 disableAsyncStorages();
+failOnWarnings();
 
 // fast-check uses the same seed as all other random tests.
 fc.configureGlobal({

@@ -5,6 +5,9 @@ import { connect } from '../../../client/index.js';
 import { createWarningLogger } from '../../../client/lib/logger.js';
 import { startCluster } from '../fixture.js';
 import { connectSettings } from '../fixture-internals.js';
+import { allowWarnings } from '../../harness/warnings.js';
+
+allowWarnings(/Durations are in milliseconds/, /lease \w+ is lost/, /warning \d+/);
 
 describe('the default logger', () => {
   const warnings: string[] = [];

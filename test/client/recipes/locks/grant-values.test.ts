@@ -1,7 +1,8 @@
 /** Tests the values that arrive with a lock: the `read` option and `entry`. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type AcquireOptions, type Client, connect, type Grant, put, type Term } from '../../../../client/index.js';
-import { startServer } from '../../../../server/index.js';
+import { createConfig, startServer } from '../../../../server/index.js';
+import { ANY_PORTS } from '../../../harness/ports.js';
 import { errorOf, startCluster, startWithClients } from '../../fixture.js';
 import { SdkCluster } from '../../sdk-cluster.js';
 
@@ -117,9 +118,11 @@ describe('a client that gets no values from its member', () => {
   });
 
   it('reads more keys than a transaction of the member may have', async () => {
-    const server = await startServer({ dataDir: ':memory:', maxTxnOps: 2 });
+    const server = await startServer(createConfig({ 'data-dir': ':memory:', 'max-txn-ops': 2, ...ANY_PORTS }));
     const client = await connect(server);
     onTestFinished(() => client.close().then(() => server.stop()));
+    const tooLarge = client.txn().then(put('a', ''), put('b', ''), put('n', ''));
+    await expect(tooLarge.commit()).rejects.toThrow(/TOO_MANY_OPS/);
     await client.kv.put('n', 'x'.repeat(70_000));
     expect(await client.mutex('m').run(textOf, { read: ['a', 'b', 'n'] })).toHaveLength(70_000);
   });
