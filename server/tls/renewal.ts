@@ -22,6 +22,8 @@ export type RenewalPlan = readonly (X509Certificate | 'new')[];
 export function planRenewal(credentials: Credentials, isVerified: boolean, wallTime: number): RenewalPlan | undefined {
   if (wallTime < WALL_TIME_MIN) return undefined;
   const { certificate, generations } = credentials;
+  // An operator has put a CA's certificate there, and a replacement would destroy its key.
+  if (generations.some((one) => one.subject !== one.issuer && expiryOf(one) > wallTime)) return undefined;
   const neededUntil = wallTime + (isVerified ? SWITCH_MS : RENEW_MS);
   const valid = generations.filter((one) => Date.parse(one.validFrom) <= wallTime && expiryOf(one) > neededUntil);
   const [first] = valid;

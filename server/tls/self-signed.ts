@@ -1,6 +1,6 @@
 /** Generates the self-signed certificates of `--auto-tls` and `--peer-auto-tls`, which give encryption without a CA. */
 import { createPublicKey, generateKeyPair, randomBytes, sign } from 'node:crypto';
-import { mkdir, open, readFile, rename, stat } from 'node:fs/promises';
+import { mkdir, open, readFile, realpath, rename, stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
@@ -95,8 +95,9 @@ export class SelfSignedFiles {
   }
 }
 
-/** Replaces a file atomically. It keeps the mode and group, with which an operator may have given clients access. */
-async function replaceFile(path: string, content: string): Promise<void> {
+/** Replaces a file atomically. It keeps a symbolic link, the mode and the group, which may give clients access. */
+async function replaceFile(name: string, content: string): Promise<void> {
+  const path = await realpath(name).catch(() => name);
   const previous = await stat(path).catch(() => undefined);
   const file = await open(`${path}.tmp`, 'w', 0o600);
   try {

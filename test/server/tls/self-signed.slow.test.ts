@@ -1,6 +1,16 @@
 /** The renewal of generated certificates. The tests set the member's clock, and clients verify at the real time. */
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -168,12 +178,21 @@ describe.each(['start', 'run'] as const)('renewal of a generated certificate (%s
     expect(member.endDay).toBe(676);
   });
 
-  it('keeps a certificate that another program generated until it expires', async () => {
+  it('writes through a symbolic link', async () => {
     const member = await new Member().start(0);
+    const { certFile } = member.certificates.settings;
+    renameSync(certFile, `${certFile}.shared`);
+    symlinkSync(`${certFile}.shared`, certFile);
+    await member[step](310);
+    expect([member.endDay, readFileSync(`${certFile}.shared`, 'utf8')]).toEqual([675, member.file]);
+  });
+
+  it.each(['client', 'peer'] as const)('keeps a %s certificate from a CA until it expires', async (port) => {
+    const member = await new Member(port).start(0);
     const { cert, key } = new Authority().issue('other');
     writeFileSync(member.certificates.settings.certFile, cert);
     writeFileSync(member.certificates.settings.keyFile, key);
-    await member[step](364);
+    for (const day of [-30, 364]) await member[step](day);
     expect(member.file).toBe(cert);
     await member[step](366);
     expect([member.endDay, await member.isTrustedBy(member.file)]).toEqual([731, true]);
