@@ -35,6 +35,7 @@ import { RunningTasks } from './recipes/runtime/running-tasks.js';
 import { innerTimeoutMs } from './recipes/runtime/retry.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
 import { Mutex, type MutexOptions } from './recipes/locks/mutex.js';
+import { readHolders } from './recipes/locks/read-holders.js';
 import { RwLock } from './recipes/locks/rw-lock.js';
 import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
@@ -259,7 +260,9 @@ export class Client implements AsyncDisposable {
   election(name: string): Election {
     checkOptions(this.#deps, 'client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
-    return new Election(this.#grants, stored, () => new ObserveStream(stored, this.#deps.observe));
+    const { observe, admin } = this.#deps;
+    const open = (): ObserveStream => new ObserveStream(stored, observe, () => readHolders(admin.rpc, stored));
+    return new Election(this.#grants, stored, open);
   }
 
   /**

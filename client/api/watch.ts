@@ -109,6 +109,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
   /** The ID of this watch in traces; 0 until its first trace event. */
   #number = 0;
   #isOpened = false;
+  #onResumed: ((revision: Revision) => void) | undefined;
 
   /** @internal */
   constructor(range: KeyRange, options: WatchOptions, deps: WatchDeps) {
@@ -125,6 +126,11 @@ export class Watch implements AsyncIterable<WatchBatch> {
   /** @internal Requests a batch without events, whose `revision` shows how far the watch is up to date. */
   requestProgress(): void {
     this.#source?.requestProgress();
+  }
+
+  /** @internal Calls `listener` after each reconnect, when the loop has received exactly the events up to `revision`. */
+  onResumed(listener: (revision: Revision) => void): void {
+    this.#onResumed = listener;
   }
 
   /** Ends the watch from outside its loop. Idempotent. */
@@ -232,7 +238,14 @@ export class Watch implements AsyncIterable<WatchBatch> {
     followsSnapshot: boolean,
   ): AsyncGenerator<WatchBatch, Revision | undefined, undefined> {
     const { prevKv = false, allowFuture = false } = this.#options;
-    const spec = { range: this.#range, from, prevKv, isKnown: followsSnapshot, allowFuture };
+    const spec = {
+      range: this.#range,
+      from,
+      prevKv,
+      isKnown: followsSnapshot,
+      allowFuture,
+      ...(this.#onResumed && { reportsResumes: true }),
+    };
     const source = this.#deps.open(spec, (revision) => this.#trace('behind', revision));
     this.#source = source;
     try {
@@ -244,6 +257,9 @@ export class Watch implements AsyncIterable<WatchBatch> {
             this.#isOpened = true;
             // Only a watch without a start revision (`from`) is up to date at once. Others have past events pending.
             if (from === undefined) yield { kind: 'synced', revision: notification.revision };
+            break;
+          case 'resumed':
+            this.#onResumed?.(notification.revision);
             break;
           case 'events':
             yield notification;

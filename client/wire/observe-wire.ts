@@ -23,7 +23,10 @@ export function observeMessage(name: Buffer): Uint8Array {
 }
 
 export function readObserved(bytes: Uint8Array): Observed {
-  const { header, queue } = decoded(GrantObserveResponse, bytes);
+  return observedFrom(decoded(GrantObserveResponse, bytes));
+}
+
+export function observedFrom({ header, queue }: GrantObserveResponse): Observed {
   if (queue === undefined) throw new MalformedMessage('Observe response has no queue');
   const holders = queue.granted.filter(({ isBar }) => !isBar);
   return {

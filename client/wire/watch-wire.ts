@@ -30,6 +30,8 @@ export interface WatchSpec {
   readonly isKnown?: boolean;
   /** If the cluster has not reached revision `from`, wait for it instead of reporting a `resync` event. */
   readonly allowFuture?: boolean;
+  /** Requests `resumed` notifications. */
+  readonly reportsResumes?: boolean;
 }
 
 export function watchCreateMessage(namespace: Namespace, { range, from, prevKv }: WatchSpec): Uint8Array {

@@ -1,6 +1,7 @@
 /**
  * Follows the holders of a lock or election across member failovers. It keeps only the latest state, so a slow reader
- * skips intermediate states. States that are older than one already received are ignored.
+ * skips intermediate states. States that are older than one already received are ignored, unless a linearizable read
+ * shows that the cluster was rolled back.
  */
 import type { QuorateError } from '../../core/quorate-error.js';
 import { type Observed, observeMessage, readObserved } from '../../wire/observe-wire.js';
@@ -16,6 +17,8 @@ export interface ObserveOptions extends MemberStreamOptions {
 export class ObserveStream {
   readonly #history: ObserveOptions['history'];
   readonly #stream: MemberStream;
+  readonly #readCurrent: () => Promise<Observed>;
+  #isVerifying = false;
   /** The cluster's count of lock changes in the latest state received, to detect older states. -1 before the first. */
   #change = -1;
   #hasResponse = false;
@@ -23,7 +26,9 @@ export class ObserveStream {
   #wake: (() => void) | undefined;
   #error: QuorateError | undefined;
 
-  constructor(name: Buffer, options: ObserveOptions) {
+  /** `readCurrent` reads the state linearizably. */
+  constructor(name: Buffer, options: ObserveOptions, readCurrent: () => Promise<Observed>) {
+    this.#readCurrent = readCurrent;
     this.#history = options.history;
     this.#stream = new MemberStream(METHOD, options, {
       onOpened: () => {
@@ -68,6 +73,24 @@ export class ObserveStream {
     const observed = readObserved(bytes);
     this.#hasResponse = true;
     this.#stream.resetBackoff();
+    if (observed.change < this.#change && !this.#isVerifying) void this.#verify();
+    this.#accept(observed);
+  }
+
+  /** Distinguishes a lagging member from a rollback. After a failed read, the next older state starts another one. */
+  async #verify(): Promise<void> {
+    const seen = this.#change;
+    this.#isVerifying = true;
+    const current = await this.#readCurrent().catch(() => undefined);
+    this.#isVerifying = false;
+    if (current === undefined || this.#change !== seen || this.#stream.isOver) return;
+    this.#change = -1;
+    this.#accept(current);
+    // States that followed the read may have been ignored.
+    if (current.change < seen) this.#stream.open();
+  }
+
+  #accept(observed: Observed): void {
     if (observed.change <= this.#change) return;
     this.#change = observed.change;
     this.#history.saw(observed.revision);

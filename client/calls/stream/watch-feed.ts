@@ -7,6 +7,8 @@ import type { WatchEvent, WatchSpec } from '../../wire/watch-wire.js';
 export type WatchNotification =
   /** The watch is established at `revision`. Delivered once, before any events. */
   | { readonly kind: 'began'; readonly revision: Revision }
+  /** The watch was created again, and continues after `revision`. */
+  | { readonly kind: 'resumed'; readonly revision: Revision }
   | { readonly kind: 'events'; readonly events: readonly WatchEvent[]; readonly revision: Revision }
   /** The watch continues at `revision`. Earlier undelivered events were lost to a compaction or a cluster restore. */
   | { readonly kind: 'compacted'; readonly revision: Revision };
@@ -116,6 +118,8 @@ export class WatchFeed {
     if (this.#position.next === undefined) this.#isOnNewHistory = this.#hooks.isChanging();
     this.#position.began(revision);
     if (revision + 1 >= (this.#unverifiedFrom ?? 0)) this.#unverifiedFrom = undefined;
+    if (this.#hasBegun && this.#spec.reportsResumes === true)
+      this.#push({ kind: 'resumed', revision: this.deliveredRevision as Revision });
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     this.#push({ kind: 'began', revision });

@@ -10,7 +10,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
-import { BATCH_OPS, waitForAll, type Worker } from '../runtime/worker.js';
+import { BATCH_OPS, lost, waitForAll, type Worker } from '../runtime/worker.js';
 import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
 import { QueueRotation } from './queue-rotation.js';
 import type { QueueStore } from './queue-store.js';
@@ -112,10 +112,11 @@ export class QueueConsumer<Value> {
     const worker = this.#worker;
     const active = this.#active;
     const filledAt = new Map<string, number>();
-    for await (const batch of worker.deps.watch(
-      { prefix: this.#activePrefix },
-      { initial: true, signal: worker.signal },
-    )) {
+    // The slots' tokens repeat after a rollback, so the consumer starts again with new slots.
+    const onRollback = (): void => worker.end(lost("the cluster has lost data about this consumer's jobs"));
+    for await (const batch of worker.watch({ prefix: this.#activePrefix }, active, onRollback)) {
+      const wentBack = batch.kind === 'resync' && active.isKnown && batch.revision <= active.revision;
+      if (wentBack && [...this.#tokens.values()].some((token) => token >= batch.revision)) return onRollback();
       const wasKnown = active.isKnown;
       for (const event of batch.kind === 'events' ? batch.events : []) {
         if (event.kind === 'put') filledAt.set(event.kv.key, event.kv.modRevision);

@@ -1,12 +1,14 @@
 /** Runs the background part of a registration, partition worker, queue consumer or feed consumer on its own lease. */
 import { isName, NAME_BYTES_MAX } from '#common/recipes/fields.js';
 import type { Lease, Leases } from '../../api/lease.js';
+import type { Watch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
+import type { Revision } from '../../core/ids.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
@@ -14,6 +16,7 @@ import type { Admission } from './admission.js';
 import type { EndLoop } from './closing.js';
 import { RangeMirror, type RecipeDeps } from './range-mirror.js';
 import { innerTimeoutMs, isTransient, withRetries } from './retry.js';
+import { isRolledBack } from './rollback-check.js';
 import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { checkStopTimeout, stopReason } from './stopping.js';
@@ -135,11 +138,30 @@ export class Worker {
     return this.send((options) => txn.commit(options), signal);
   }
 
-  /** Follows `range` until the period ends. */
+  /** Returns a watch that feeds `copy`. Calls `onRollback` if a reconnect shows that the cluster lacks a change of `copy`. */
+  watch(range: KeyRange, copy: RangeMirror, onRollback: () => void): Watch {
+    const { deps, signal } = this;
+    const watch = deps.watch(range, { initial: true, signal });
+    watch.onResumed((revision) => {
+      void isRolledBack(deps, range, copy, { revision, signal }).then((isLost) => isLost && onRollback());
+    });
+    return watch;
+  }
+
+  /** Follows `range` until the period ends. After a rollback of the cluster, it reads the range again. */
   follow(range: KeyRange, changes = new ChangeSignal(this.deps.clock)): FollowedRange {
     const copy = Object.assign(new RangeMirror(), { changes });
+    let current: Watch | undefined;
     const read = async (): Promise<void> => {
-      for await (const batch of this.deps.watch(range, { initial: true, signal: this.signal })) {
+      const watch = this.watch(range, copy, () => {
+        if (watch !== current) return;
+        watch.close();
+        copy.apply({ kind: 'resync', revision: 0 as Revision });
+        void this.spawn(read());
+      });
+      current = watch;
+      for await (const batch of watch) {
+        if (watch !== current) return;
         copy.apply(batch);
         if (copy.isKnown) changes.notify();
       }

@@ -12,15 +12,19 @@ class Setup {
   readonly members = new ScriptedMembers();
   readonly openStreams = new OpenStreams();
   refresh = (): Promise<void> => Promise.resolve();
-  readonly stream = new ObserveStream(Buffer.from('n'), {
-    connections: this.members.manager(this.clock),
-    tokens: { ...noTokens, refresh: () => this.refresh() },
-    clock: this.clock,
-    random: { below: () => 0 },
-    openStreams: this.openStreams,
-    history: { saw: () => undefined },
-    onReconnect: () => undefined,
-  });
+  readonly stream = new ObserveStream(
+    Buffer.from('n'),
+    {
+      connections: this.members.manager(this.clock),
+      tokens: { ...noTokens, refresh: () => this.refresh() },
+      clock: this.clock,
+      random: { below: () => 0 },
+      openStreams: this.openStreams,
+      history: { saw: () => undefined },
+      onReconnect: () => undefined,
+    },
+    () => Promise.reject(new QuorateError('UNAVAILABLE')),
+  );
 
   /** The `change` that the client sent on the latest stream. */
   get seen(): number {

@@ -1,11 +1,13 @@
 /** The disks of all members return to an earlier moment, while the clients keep running and their leases survive. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import type { Client } from '../../../../client/index.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { SdkCluster } from '../../sdk-cluster.js';
 
 const OPTIONS = { ttl: 5_000 };
+const JOBS = { value: z.string() };
 const LOST_USES = 3;
 const KINDS = {
   mutex: (client: Client) => client.mutex('n').acquire(OPTIONS),
@@ -53,7 +55,7 @@ async function start() {
       expect(older.state).toBe('held');
     };
   };
-  return { cluster, client, other, snapshot, useLocks };
+  return { cluster, client, other, snapshot, useLocks, sleep };
 }
 
 describe.each([
@@ -105,5 +107,85 @@ describe.each([
     await rollBack(() => useLocks(uses));
     await cluster.run(first.release());
     expect((await cluster.run(waiting, 1_000)).state).toBe('held');
+  });
+
+  it('an observer reports the leader that the cluster has', async () => {
+    const { cluster, client, other, snapshot, useLocks, sleep } = await start();
+    const rollBack = await snapshot();
+    await cluster.run(KINDS.leadership(other));
+    await sleep(200);
+    const observer = client.election('n').observe();
+    expect((await cluster.run(observer.next())).value).not.toBeNull();
+    await rollBack(() => useLocks(uses));
+    const current = await cluster.run(other.election('n').observe().next());
+    expect((await cluster.run(observer.next(), 100)).value?.term).toBe(current.value.term);
+  });
+});
+
+describe.each([
+  { state: 'is behind', writes: 0 },
+  { state: 'has passed', writes: 20 },
+])("after a rollback, if the cluster's revision $state the client's", ({ writes }) => {
+  async function startWork() {
+    const started = await start();
+    const { cluster, other } = started;
+    const signals: AbortSignal[] = [];
+    const work = async ({ signal }: { readonly signal: AbortSignal }): Promise<void> => {
+      signals.push(signal);
+      await once(signal, 'abort');
+    };
+    const write = async (): Promise<void> => {
+      for (let count = 0; count < writes; count += 1) await cluster.run(other.kv.put('key', ''));
+    };
+    return { ...started, work, write, aborted: () => signals.map((signal) => signal.aborted) };
+  }
+
+  it('a job that the cluster lacks is lost, and its consumer runs the next one', async () => {
+    const { cluster, client, other, snapshot, sleep, work, write, aborted } = await startWork();
+    void client.queue('q', JOBS).process(work, OPTIONS);
+    const rollBack = await snapshot();
+    await cluster.run(other.queue('q', JOBS).add('lost'));
+    await rollBack(write);
+    expect(aborted()).toEqual([true]);
+    await cluster.run(other.queue('q', JOBS).add('next'));
+    await sleep(200);
+    expect(aborted()).toEqual([true, false]);
+  });
+
+  it('a worker loses only the partition that the cluster has for another worker', async () => {
+    const { client, other, snapshot, sleep, work, write, aborted } = await startWork();
+    const stop = new AbortController();
+    void other.partitions('p', { count: 2 }).run(() => undefined, { ttl: 60_000, signal: stop.signal });
+    await sleep(200);
+    void client.partitions('p', { count: 2 }).run(work, OPTIONS);
+    const rollBack = await snapshot();
+    stop.abort();
+    await sleep(1_000);
+    expect(aborted()).toEqual([false, false]);
+    await rollBack(write);
+    expect(aborted()).toEqual([false, true]);
+  });
+
+  it('a job from before the snapshot continues', async () => {
+    const { cluster, client, snapshot, work, write, aborted } = await startWork();
+    void client.queue('q', JOBS).process(work, OPTIONS);
+    await cluster.run(client.queue('q', JOBS).add('kept'));
+    const rollBack = await snapshot();
+    await cluster.run(client.kv.put('key', ''));
+    await rollBack(write);
+    expect(aborted()).toEqual([false]);
+  });
+
+  it('a feed consumer loses a lock for which it waits again', async () => {
+    const { cluster, client, other, snapshot, sleep, work, write, aborted } = await startWork();
+    const stop = new AbortController();
+    void other.feed('f', { prefix: 'in/' }).consume(() => undefined, { ttl: 60_000, signal: stop.signal });
+    await sleep(200);
+    void client.feed('f', { prefix: 'in/' }).consume(work, OPTIONS);
+    const rollBack = await snapshot();
+    stop.abort();
+    await cluster.run(other.kv.put('in/a', ''));
+    await rollBack(write);
+    expect(aborted()).toEqual([true]);
   });
 });
