@@ -223,7 +223,7 @@ const keyspace: Rows<Keyspace<unknown, unknown, string>> = {
   watch: (client) => () => drained(keyspaceOf(client).watch({ initial: true })),
 };
 
-const watch: Rows<Watch> = { close: nothing, requestProgress: nothing, interrupt: nothing };
+const watch: Rows<Watch> = { close: nothing, requestProgress: nothing, onResumed: nothing, interrupt: nothing };
 
 const idle = (): void => undefined;
 const everySecond = { rule: '* * * * * *', timezone: 'UTC' };
