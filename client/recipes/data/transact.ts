@@ -18,12 +18,21 @@ import type { RangeResult } from '../../wire/kv-responses.js';
 const KEYS_MAX = 65_536;
 /** A function that takes longer passes its turn on, because it may be waiting for a later update of its key. */
 const TURN_MS = 250;
+/** A turn covers retries for this long, so that the client's other transactions share the first backoffs. */
+const RETRIES_IN_TURN_MS = 100;
 /** A failed commit reads the revisions of this many keys, to find the contended one. */
 const PROBES_MAX = 16;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
 /** For each client, one Buffer per transaction that waits for its turn at that key. */
 const waitingKeys = new WeakMap<object, Set<Buffer>>();
+
+/** Holds back the client's other updates of `key` until `pass` is called. */
+interface Turn {
+  readonly key: Buffer;
+  readonly retriesUntil: number;
+  readonly pass: () => void;
+}
 
 /** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
 export class Transaction {
@@ -161,39 +170,31 @@ export async function transact<Result>(
   const left = timeLeft(deps.clock, { signal, timeout }, 1);
   const waiting = waitingKeys.get(deps.kv) ?? new Set();
   waitingKeys.set(deps.kv, waiting);
-  const repeat = async (turn?: { readonly key: Buffer; readonly pass: () => void }): Promise<Result> => {
-    for (let attempts = 1; ; attempts += 1) {
-      const transaction = new Transaction(deps, left);
-      const timer = turn && deps.clock.setTimer(turn.pass, TURN_MS);
-      try {
-        const running = runCallback(() =>
-          turn ? changing.run(transaction, () => run(transaction)) : run(transaction),
-        );
-        const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(
-          () => {
-            timer?.cancel();
-            transaction.end();
-            // The waiting transactions probably leave the key alone too, as when the last seat is sold.
-            const isInTime = (left().timeout ?? Infinity) > 1;
-            if (turn !== undefined && isInTime && !transaction.writes(turn.key))
-              for (const key of waiting) if (key.equals(turn.key)) waiting.delete(key);
-          },
-        );
-        if (await transaction.commit()) return result;
-      } catch (error) {
-        if (!transaction.isCompacted) throw error;
-      }
-      await pauseAfterConflict(deps, attempts, left());
-      if (turn === undefined && transaction.conflict !== undefined) return repeatInTurn(transaction.conflict);
+  const attempt = async (transaction: Transaction, turn?: Turn): Promise<{ readonly result: Result } | undefined> => {
+    const timer = turn && deps.clock.setTimer(turn.pass, TURN_MS);
+    try {
+      const running = runCallback(() => (turn ? changing.run(transaction, () => run(transaction)) : run(transaction)));
+      const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(
+        () => {
+          timer?.cancel();
+          transaction.end();
+          // The waiting transactions probably leave the key alone too, as when the last seat is sold.
+          const isInTime = (left().timeout ?? Infinity) > 1;
+          if (turn !== undefined && isInTime && !transaction.writes(turn.key))
+            for (const key of waiting) if (key.equals(turn.key)) waiting.delete(key);
+        },
+      );
+      if (await transaction.commit()) return { result };
+    } catch (error) {
+      if (!transaction.isCompacted) throw error;
     }
+    return undefined;
   };
-  const repeatInTurn = (key: Buffer): Promise<Result> =>
+  const awaitTurn = (key: Buffer): Promise<Turn | undefined> =>
     new Promise((resolve, reject) => {
       const start = (pass: () => void): void => {
         const needsTurn = waiting.delete(key);
-        void repeat(needsTurn ? { key, pass } : undefined)
-          .then(resolve, reject)
-          .then(pass);
+        resolve(needsTurn ? { key, pass, retriesUntil: deps.clock.now() + RETRIES_IN_TURN_MS } : undefined);
         if (!needsTurn) pass();
       };
       waiting.add(key);
@@ -202,7 +203,21 @@ export async function transact<Result>(
         .catch(reject)
         .finally(() => waiting.delete(key));
     });
-  return repeat();
+  let turn: Turn | undefined;
+  try {
+    for (let attempts = 1; ; attempts += 1) {
+      const transaction = new Transaction(deps, left);
+      const committed = await attempt(transaction, turn);
+      if (committed !== undefined) return committed.result;
+      const timer = turn && deps.clock.setTimer(turn.pass, Math.max(0, turn.retriesUntil - deps.clock.now()));
+      await pauseAfterConflict(deps, attempts, left()).finally(() => timer?.cancel());
+      if (turn !== undefined && deps.clock.now() < turn.retriesUntil) continue;
+      turn?.pass();
+      turn = transaction.conflict && (await awaitTurn(transaction.conflict));
+    }
+  } finally {
+    turn?.pass();
+  }
 }
 
 function probe(key: Buffer): Op<RangeResult> {
