@@ -196,12 +196,18 @@ function stateOf(
   };
 }
 
+/** The fields of a release that only the waiters of a long queue set. */
+export interface ReleaseFlags {
+  readonly ifSurplus?: true;
+  readonly timedOut: boolean;
+}
+
 /** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */
-export function grantRelease(attempt: string, to = '', ifSurplus?: true): Request<boolean> {
+export function grantRelease(attempt: string, to = '', flags?: ReleaseFlags): Request<boolean> {
   return {
     kind: 'grantRelease',
     isWrite: true,
-    body: encoded(GrantReleaseRequest, { attempt, to, ifSurplus }),
+    body: encoded(GrantReleaseRequest, { attempt, to, ...flags }),
     decode: (reader) => readResponse(GrantReleaseResponse, reader).released,
   };
 }

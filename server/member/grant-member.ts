@@ -29,7 +29,7 @@ import {
   isWanted,
   lacksToken,
 } from './grant-subscriptions.js';
-import { Withdrawals } from './withdrawals.js';
+import { type Withdrawal, Withdrawals } from './withdrawals.js';
 import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type MemberDeps, Requests, unwrapResult } from './requests.js';
@@ -220,9 +220,9 @@ export class NodeGrantMember {
     return this.#withdrawals.joined(this.#node.machine.grants, attempt, this.#clock.now());
   }
 
-  /** Decides whether the acquire request `attempt` stays, although its client has offered to withdraw it. */
-  keeps(attempt: string): boolean {
-    return this.#withdrawals.keeps(this.#node.machine.grants, attempt);
+  /** Records a withdrawal from a long queue, and returns whether the acquire request stays nevertheless. */
+  keeps(withdrawal: Withdrawal): boolean {
+    return this.#withdrawals.keeps(this.#node.machine.grants, withdrawal, this.#clock.now());
   }
 
   /** Returns the number of locks in the acquire request `attempt`, or 0. Reads local state. */

@@ -7,6 +7,7 @@ import type { Lease } from '../../api/lease.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
 import type { CallOptions, ClientState } from '../../calls/caller.js';
 import type { DroppedCalls } from '../../calls/dropped-calls.js';
+import { withTimeout } from '../../calls/waiting.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import type { LeaseId } from '../../core/ids.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
@@ -212,6 +213,7 @@ interface Attempt extends AcquireCall {
   readonly checkToken: (token: number) => void;
   /** False until the cluster may have the request, which then needs a release. */
   mayExist: boolean;
+  hasTimedOutInCrowd?: boolean;
 }
 
 function newAttempt({ random, caller, tokenMonitor }: GrantDeps, call: AcquireCall): Attempt {
@@ -302,8 +304,14 @@ async function attemptOnce(
   } catch (error) {
     spec.turn?.rejoin();
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
-      if (attempt.mayExist) void releaseAbandoned(deps, id, use);
-      else use.end(true);
+      if (attempt.mayExist) {
+        const released = releaseAbandoned(deps, id, use, attempt.hasTimedOutInCrowd ? { timedOut: true } : undefined);
+        // A call whose wrapper has canceled the wait succeeds without the lock, and its process may then exit at once.
+        if (WHILE_CROWDED in options && isQuorateError(error, 'CANCELED')) {
+          const timeout = Math.max(1, Math.min(deps.timeoutMs, deadlineAt - deps.clock.now()));
+          await withTimeout(deps.clock, { signal: attempt.signal, timeout }, released).catch(() => undefined);
+        }
+      } else use.end(true);
       // A closing client ends its leases, and no new lease would follow.
       if (isQuorateError(error, 'LEASE_LOST') && options.lease === undefined) deps.tasks.assertMayStart();
       throw error;
@@ -373,6 +381,7 @@ async function queued(
     const isLate = isQuorateError(error, 'DEADLINE_EXCEEDED');
     leaveCrowd?.(isLate ? 'late' : 'failed');
     if (!isLate) throw error;
+    attempt.hasTimedOutInCrowd = place.crowded === true;
     const create = (): QuorateError => queueTimeout(deps.state(), spec.names);
     throw attempt.mayExist ? create() : deps.dropped.withFewStacks(create);
   });

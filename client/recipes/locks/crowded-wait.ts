@@ -46,7 +46,7 @@ export async function waitInCrowd<Result>(
   }
   // The offer can also remove a lock that was granted meanwhile, so only its result allows the callback to start.
   const isReleased = await caller
-    .call(grantRelease(id, '', true), { signal, timeout: leftMs() })
+    .call(grantRelease(id, '', { ifSurplus: true, timedOut: false }), { signal, timeout: leftMs() })
     .catch((error: QuorateError) => (error.outcome === 'notApplied' ? false : undefined));
   if (isReleased === false) return wait({ signal, timeout: leftMs() });
   if (isReleased === true) onWithdrawn();

@@ -2,7 +2,7 @@
 import type { Lease } from '../../api/lease.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import { grantRelease } from '../../wire/grant-wire.js';
+import { grantRelease, type ReleaseFlags } from '../../wire/grant-wire.js';
 import { cleanUp } from '../runtime/cleanup.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
@@ -45,13 +45,14 @@ export function release(
   { lease }: LeaseUse,
   options: CallOptions = {},
   to = '',
+  flags?: ReleaseFlags,
 ): Promise<boolean> {
   return underLease(lease, options.signal, (signal) =>
     withRetries(deps, { ...options, signal, retryIf: isUnavailableOrBusy }, async (callOptions, isInDoubt) => {
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
       // If an earlier release request had an unknown outcome and this retry finds nothing to release, assume that the
       // earlier request released the lock.
-      return (await deps.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
+      return (await deps.caller.call(grantRelease(attempt, to, flags), callOptions)) || isInDoubt;
     }),
   );
 }
@@ -60,6 +61,11 @@ export function release(
  * Releases an abandoned acquire request through `cleanUp`, and never rejects. A session applies writes in order, so the
  * acquire request cannot be applied after this release.
  */
-export function releaseAbandoned(deps: ReleaseDeps, attempt: string, use: LeaseUse): Promise<void> {
-  return cleanUp(deps, use, () => release(deps, attempt, use));
+export function releaseAbandoned(
+  deps: ReleaseDeps,
+  attempt: string,
+  use: LeaseUse,
+  flags?: ReleaseFlags,
+): Promise<void> {
+  return cleanUp(deps, use, () => release(deps, attempt, use, {}, '', flags));
 }

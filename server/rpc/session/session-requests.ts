@@ -232,7 +232,8 @@ export class SessionRequests {
       case 'grantAcquire':
         return acquireFrom(operation.value);
       case 'grantRelease':
-        if (operation.value.ifSurplus === true && this.#deps.grants.keeps(operation.value.attempt)) return NO_RELEASE;
+        if ((operation.value.ifSurplus || operation.value.timedOut) && this.#deps.grants.keeps(operation.value))
+          return NO_RELEASE;
         return releaseFrom(operation.value);
       case 'grantProclaim':
         return proclaimFrom(operation.value);

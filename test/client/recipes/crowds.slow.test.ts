@@ -4,7 +4,7 @@ import { LoadControl } from '../../../client/core/load-control.js';
 import type { Client, QuorateError } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { Bottleneck } from '../bottleneck.js';
-import { advanceExactly, countCommands } from '../fixture-internals.js';
+import { advanceExactly, countCommands, leaderOf } from '../fixture-internals.js';
 import { startCluster, startWithClients } from '../fixture.js';
 import { noop, numberSchema } from './contract/row.js';
 
@@ -76,6 +76,47 @@ describe('a popular lock', () => {
     expect(clientOf(0).stats().dropped).toBe(0);
   });
 
+  it.each(['from the start', 'after a peak', 'beside calls with a short timeout'])(
+    'serves all waiters whose turn comes just in time, %s',
+    async (when) => {
+      const { cluster, sleep, client } = await startWithClients();
+      const run = (ms: number) => client.locks.request('x', { timeout: ms }, () => sleep(20));
+      const startedAt = cluster.now;
+      const waits: number[] = [];
+      const failedAt: number[] = [];
+      const work = async (_: unknown, index: number) => {
+        await sleep(index * 30);
+        while (cluster.now < startedAt + 6_000) {
+          const calledAt = cluster.now;
+          await run(timeout).catch(() => failedAt.push(cluster.now - startedAt));
+          waits.push(cluster.now - calledAt);
+        }
+      };
+      const workers = Promise.all(Array.from({ length: 20 }, work));
+      await advanceExactly(cluster, 1_000);
+      const isPeak = when === 'after a peak';
+      for (let call = 0; call < 50 && when !== 'from the start'; call += 1) {
+        run(isPeak ? timeout : 100).catch(noop);
+        await advanceExactly(cluster, 10);
+      }
+      await cluster.advanceUntil(workers);
+      expect(failedAt.filter((at) => !isPeak || at > 4_000)).toEqual([]);
+      expect(waits.at(-1)).toBeGreaterThan(440);
+    },
+  );
+
+  it('stays busy if each waiter times out while its grant is on the way', async () => {
+    const { cluster, sleep, clientOf } = await start();
+    const started: number[] = [];
+    for (let call = 0; call < 400; call += 1) {
+      clientOf(call)
+        .locks.request('x', { timeout }, () => (started.push(cluster.now), sleep(10)))
+        .catch(noop);
+      await advanceExactly(cluster, 15);
+    }
+    expect(started.filter((at) => at > cluster.now - 3_000).length).toBeGreaterThan(80);
+  });
+
   it('lets the waiters of a short queue keep their whole timeout', async () => {
     const { cluster, sleep, other, clientOf } = await start();
     void other.mutex('x').run(() => sleep(480));
@@ -124,6 +165,38 @@ it('once passes the turn on after a failure, and then gives all waiters the resu
   expect([results.filter((one) => one !== 'result'), ends.length]).toEqual([['Error: first'], 2]);
   expect(cluster.now - (ends[1] ?? 0)).toBeLessThan(400);
   expect(clientOf(0).stats().watches).toBe(0);
+});
+
+it('once has removed its request from a long queue when it returns the result of another call', async () => {
+  const { cluster, sleep, other, link, clientOf } = await start();
+  for (let call = 0; call < 20; call += 1) void other.once('x', () => sleep(500));
+  await advanceExactly(cluster, 50);
+  link.latencyMs = 100;
+  const { grants } = leaderOf(cluster).node.machine;
+  const remaining = clientOf(0)
+    .once('x', noop)
+    .then(() => grants.size);
+  expect(await cluster.advanceUntil(remaining)).toBe(0);
+});
+
+it('a transaction that keeps conflicting passes its turn on', async () => {
+  const { cluster, client, other, sleep } = await startWithClients();
+  let isContended = true;
+  const running = client.transact(
+    async (tx) => {
+      await tx.get('k');
+      if (isContended) await other.kv.put('k', 'other');
+      await sleep(150);
+      tx.put('k', 'last');
+    },
+    { timeout: 45_000 },
+  );
+  for (let call = 0; call < 10; call += 1) {
+    await advanceExactly(cluster, 300);
+    await cluster.advanceUntil(client.kv.update('k', () => 'updated', { timeout: 200 }));
+  }
+  isContended = false;
+  await cluster.advanceUntil(running);
 });
 
 it('the transactions of a client take turns on the key that has conflicted, also with nested updates', async () => {

@@ -265,7 +265,14 @@ export interface GrantReleaseRequest {
    * On a session stream: the member may keep a request that has the lock or will get it next, and then responds with
    * `released: false`. The client must not use the lock before that response. Members before 0.6.0 always release.
    */
-  ifSurplus?: boolean | undefined;
+  ifSurplus?:
+    | boolean
+    | undefined;
+  /**
+   * On a session stream: whether the call has timed out in a long queue. If it is present and false with `if_surplus`, the
+   * member keeps the request unless other calls for the lock have timed out. Since 0.7.0.
+   */
+  timedOut?: boolean | undefined;
 }
 
 /** The result of a release. */
@@ -1301,7 +1308,7 @@ export const GrantNotice: MessageFns<GrantNotice> = {
 };
 
 function createBaseGrantReleaseRequest(): GrantReleaseRequest {
-  return { attempt: "", to: "", ifSurplus: undefined };
+  return { attempt: "", to: "", ifSurplus: undefined, timedOut: undefined };
 }
 
 export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
@@ -1314,6 +1321,9 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     }
     if (message.ifSurplus !== undefined) {
       writer.uint32(24).bool(message.ifSurplus);
+    }
+    if (message.timedOut !== undefined) {
+      writer.uint32(32).bool(message.timedOut);
     }
     return writer;
   },
@@ -1355,6 +1365,14 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
             message.ifSurplus = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.timedOut = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1375,6 +1393,7 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     message.attempt = object.attempt ?? "";
     message.to = object.to ?? "";
     message.ifSurplus = object.ifSurplus ?? undefined;
+    message.timedOut = object.timedOut ?? undefined;
     return message;
   },
 };

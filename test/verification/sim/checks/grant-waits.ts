@@ -79,8 +79,8 @@ export class GrantWaits implements GrantMember {
   joinsCrowd(attempt: string): boolean {
     return this.#deps.grants.joinsCrowd(attempt);
   }
-  keeps(attempt: string): boolean {
-    return this.#deps.grants.keeps(attempt);
+  keeps(withdrawal: Parameters<GrantMember['keeps']>[0]): boolean {
+    return this.#deps.grants.keeps(withdrawal);
   }
   header(): Header {
     return this.#deps.grants.header();
