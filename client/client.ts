@@ -47,7 +47,7 @@ import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
 import { type LeaseDeps, Leases } from './api/lease.js';
-import { pause, waitAtMost } from './calls/waiting.js';
+import { pause } from './calls/waiting.js';
 import { OpenWatches, type WatchReader } from './api/open-watches.js';
 import type { TxnDeps } from './api/send-txn.js';
 import { TxnReleases } from './api/txn-releases.js';
@@ -415,12 +415,12 @@ export class Client implements AsyncDisposable {
    * is still held stays unavailable for its `lockDelay`.
    *
    * Running callbacks get their `stopSignal` and `timeout` ms (default 5,000) to finish, and can use the client
-   * meanwhile. If they use all of that time, revoking the leases takes at most one more second. `close` is idempotent and
-   * never rejects.
+   * meanwhile. If they use all of that time, the client logs a warning, and `close` takes at most one more second. `close`
+   * is idempotent and never rejects.
    *
-   * `close` does not wait for a callback that awaits it. A lock, `once`, election or cron callback that awaits the first
-   * call loses its lock. For any other awaiting callback, `close` resolves when the other callbacks and the pending
-   * writes have ended, and the client finishes closing when the callback has returned.
+   * A lock or election callback that awaits the first call loses its lock. For any other awaiting callback, `close`
+   * resolves when the other callbacks and the pending writes have ended, and the client finishes closing when the callback
+   * has returned. If the async stack trace does not show the `await`, `close` first waits for its `timeout`.
    */
   close(options: { readonly timeout?: number } = {}): Promise<void> {
     const timeoutMs = closeTimeoutOf(this.#deps.logger, options);
@@ -467,11 +467,11 @@ export class Client implements AsyncDisposable {
     // A callback may be inside a watch loop, latch or barrier, which must end for it to return. Mirrors keep working.
     this.#watches.close({ except: 'recipe' });
     this.schedules.close();
-    await waitAtMost(clock, timeoutMs, this.#tasks.stopAll());
+    const overtimeMs = await this.#closing.drain(timeoutMs);
     this.#watches.refuseNew();
     this.#watches.close();
     this.#pool.close();
-    const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
+    const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS - overtimeMs));
     const isPatient = Number.isFinite(givenMs) || this.#deps.state() === 'connected';
     const revokeMs = isPatient ? leftMs : Math.min(leftMs, OUTAGE_LEAVE_MS);
     const endAt = clock.now() + leftMs;

@@ -6,14 +6,20 @@
 const FRAMES_MAX = 500;
 
 /**
- * Returns the lines of the stack trace that name the awaiting functions. Call it after an `await`. The trace ends early at
- * a promise that has several handlers, and at code that was compiled without native `await`.
+ * Returns the call sites of the awaiting functions. Call it after an `await`. Any of them can be missing: the trace ends at
+ * a promise that has several handlers and at code without native `await`, and other runtimes may have none.
  */
-export function awaitingFrames(): readonly string[] {
-  const settings = { stackTraceLimit: FRAMES_MAX, prepareStackTrace: undefined };
+export function awaitingCallSites(): readonly NodeJS.CallSite[] {
+  const settings = { stackTraceLimit: FRAMES_MAX, prepareStackTrace: (_: Error, sites: unknown): unknown => sites };
   const saved = Object.keys(settings).map((name) => [name, Reflect.get(Error, name) as unknown] as const);
-  for (const [name, value] of Object.entries(settings)) Reflect.set(Error, name, value);
-  const { stack } = new Error('awaiting frames');
-  for (const [name, value] of saved) Reflect.set(Error, name, value);
-  return String(stack).match(/at async .*/g) ?? [];
+  try {
+    for (const [name, value] of Object.entries(settings)) Reflect.set(Error, name, value);
+    const sites: unknown = new Error('awaiting call sites').stack;
+    return Array.isArray(sites) ? (sites as NodeJS.CallSite[]).filter((site) => site.isAsync()) : [];
+  } catch {
+    // A library that intercepts `prepareStackTrace` may pass incomplete call sites.
+    return [];
+  } finally {
+    for (const [name, value] of saved) Reflect.set(Error, name, value);
+  }
 }

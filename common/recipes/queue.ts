@@ -20,6 +20,8 @@ export interface StoredJob {
   readonly deferrals?: number | undefined;
   /** The sum of the delays that began when every consumer had rejected the job. An outage adds nothing to it. */
   readonly unreadableMs?: number | undefined;
+  /** The errors after a stop that have used no attempt. Clients before 0.7.0 drop this field. */
+  readonly stopErrors?: number | undefined;
   /** Set in a dead letter, and for a stored value that is not a job. */
   readonly error?: string | undefined;
   readonly payload: Buffer;
@@ -101,7 +103,8 @@ export function tryDecodeJob(bytes: Buffer): StoredJob | undefined {
 
 /** Decodes the first line of a job. */
 export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | undefined {
-  const { id, failures, losses, error, failedOn, rejectedBy, deferrals, unreadableMs } = parseJsonObject(line);
+  const { id, failures, losses, error, failedOn, rejectedBy, deferrals, unreadableMs, stopErrors } =
+    parseJsonObject(line);
   if (!isName(id) || typeof failures !== 'number' || typeof losses !== 'number') return undefined;
   return {
     id,
@@ -111,6 +114,7 @@ export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | unde
     rejectedBy: decodeIds(rejectedBy),
     deferrals: decodeCount(deferrals),
     unreadableMs: decodeCount(unreadableMs),
+    stopErrors: decodeCount(stopErrors),
     error: stringOrUndefined(error),
   };
 }

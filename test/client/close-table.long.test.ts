@@ -10,12 +10,12 @@ import { useMembers } from '../harness/etcd.js';
 import { numberSchema } from './recipes/contract/row.js';
 import { writeExample } from './run-examples.js';
 
-const WORKERS = ['job', 'batch', 'partition'];
-const KINDS = ['request', 'semaphore', 'lead', 'nested', 'once', 'cron', 'node-cron', ...WORKERS];
+const KEEP_OPEN = ['once', 'cron', 'node-cron', 'job', 'batch', 'partition'];
+const KINDS = ['request', 'semaphore', 'lead', 'nested', ...KEEP_OPEN];
 const PLACES = ['an outer handler', 'an inner handler', 'an unawaited call', 'the callback'];
 const ROWS = KINDS.flatMap((kind) => PLACES.flatMap((place) => ['exit', 'no exit'].map((end) => [kind, place, end])));
 
-describe('client.close in a real process', () => {
+describe.each(['a trace', 'no trace'])('client.close in a real process with %s', (trace) => {
   const cluster = useMembers('quorate', 1);
   let service = '';
   beforeAll(async () => {
@@ -29,15 +29,16 @@ describe('client.close in a real process', () => {
 
   it.each(ROWS)('%s, closed by %s, with %s', async (kind, place, ending) => {
     const [endpoint = '', namespace] = [cluster().endpoints[0], `${kind} ${place} ${ending}/`];
-    const args = [service, endpoint, namespace, kind, place, ending];
+    const args = [service, endpoint, namespace, kind, place, ending, trace];
     const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { timeout: 50_000, killSignal: 9 });
     const isAwaited = place === 'the callback';
     const isCutOff = isAwaited && ending === 'exit';
-    // A worker's callback may still return, and the client must then record its result.
-    const staysOpen = isAwaited && WORKERS.includes(kind);
+    // Such a callback may still return, and the client must then record its result.
+    const staysOpen = isAwaited && KEEP_OPEN.includes(kind);
     const closed = `closed with ${staysOpen ? 'leases' : 'no lease'}\n`;
     expect(stdout).toBe(isAwaited ? closed + (isCutOff ? '' : 'returned\n') : `returned\n${closed}`);
     if (!isAwaited || isCutOff) expect(stderr).not.toContain('rejected with GRANT_LOST');
+    expect(stderr.includes('has reached its timeout')).toBe(isAwaited && trace === 'no trace');
 
     const client = await connect(endpoint, { namespace });
     onTestFinished(() => client.close());
@@ -45,7 +46,9 @@ describe('client.close in a real process', () => {
     expect((await client.kv.get('presence')) !== null).toBe(staysOpen && isCutOff);
     expect(await client.locks.query()).toMatchObject({ held: [] });
     await client.election('x').lead(() => undefined, { timeout: 10_000 });
-    expect(await client.once('x', () => 'again')).toBe(kind === 'once' && !isAwaited ? undefined : 'again');
+    // After an exit inside its function, the lock of `once` remains until its lease expires.
+    if (kind !== 'once' || !isCutOff)
+      expect(await client.once('x', () => 'again')).toBe(kind === 'once' ? undefined : 'again');
     const { ready, active, dead } = await client.queue('x', { value: numberSchema }).stats();
     expect([ready + active, dead]).toEqual([kind === 'job' && isCutOff ? 1 : 0, 0]);
   });

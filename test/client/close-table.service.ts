@@ -1,4 +1,4 @@
-/** A service that runs one callback, and closes its client. Arguments: endpoint, namespace, callback, place, `exit`. */
+/** A service that runs one callback, and closes its client. Arguments: endpoint, namespace, callback, place, `exit`, trace. */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { schedule } from 'node-cron';
@@ -7,7 +7,9 @@ import { connect } from '../../client/index.js';
 
 type Callback = (owner: { readonly stopSignal: AbortSignal }) => Promise<void>;
 
-const [endpoint, namespace = '', kind = '', place = '', ending] = process.argv.slice(2);
+const [endpoint, namespace = '', kind = '', place = '', ending, trace] = process.argv.slice(2);
+if (trace === 'no trace') Object.defineProperty(Error, 'stackTraceLimit', { value: 0, writable: false });
+const timeout = trace === 'no trace' && place === 'the callback' ? 2_000 : 600_000;
 const client = await connect(endpoint, { namespace, connectTimeout: 60_000, timeout: 60_000 });
 const options = { ttl: 600_000 };
 const anything = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
@@ -31,7 +33,7 @@ const KINDS: Record<string, (callback: Callback) => Promise<unknown>> = {
 
 async function shutDown(): Promise<void> {
   void client.kv.put('pending', '');
-  await client.close({ timeout: 600_000 });
+  await client.close({ timeout });
   console.log(`closed with ${client.stats().leases > 0 ? 'leases' : 'no lease'}`);
   if (ending === 'exit') process.exit(0);
 }

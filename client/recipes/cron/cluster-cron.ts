@@ -205,7 +205,9 @@ export class ClusterCron implements AsyncDisposable {
     const decided = createDeferred<void>();
     this.#decided = decided.promise;
     return new Promise((resolve, reject) => {
+      const task = { external: { library: 'node-cron', isCurrent: () => this.#isInsideJob() }, isRecorded: true };
       const run = perform({
+        task,
         deps: this.#deps,
         keys: this.#keys,
         name: this.name,
@@ -236,8 +238,7 @@ export class ClusterCron implements AsyncDisposable {
           this.#runs.delete(run);
         });
       this.#runs.add(run);
-      const external = { library: 'node-cron', isCurrent: () => this.#isInsideJob() };
-      void this.#deps.tasks.track({ external, isRecorded: true }, run);
+      void this.#deps.tasks.track(task, run);
     });
   }
 }

@@ -8,6 +8,7 @@ import { retryCleanup } from '../runtime/cleanup.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
+import type { Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -26,6 +27,8 @@ export interface RunArgs extends ClaimArgs {
   /** Returns whether the run may still start, or is too late. */
   readonly isInTime: (attempt: Attempt) => boolean;
   readonly job: CronJob;
+  /** Represents these runs to `client.close`. */
+  readonly task: Task;
   readonly stopTimeout: number | undefined;
   /**
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
@@ -143,7 +146,7 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
 
 /** Settles like the job, but rejects with GRANT_LOST once a stopped job that has a `stopTimeout` loses its lock. */
 async function runJob(
-  { deps, name, job, signal, stopTimeout }: RunArgs,
+  { deps, name, job, signal, stopTimeout, task }: RunArgs,
   attempt: Attempt,
   grant: Grant,
 ): Promise<void> {
@@ -155,7 +158,7 @@ async function runJob(
   const forget = onAbort(signal, () => {
     if ((stopTimeout ?? Infinity) < Infinity) onAbort(grant.signal, () => timedOut.resolve());
   });
-  const cancelTimeout = enforceStopTimeout(deps.clock, grant, { signal, stopTimeout });
+  const cancelTimeout = enforceStopTimeout(deps, task, grant, { signal, stopTimeout });
   const cancelReport = reportOverrun(deps, grant);
   try {
     const work = runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant)));

@@ -271,9 +271,10 @@ export class Schedule implements AsyncDisposable {
         if (!isDecided) reject(error);
         else if (!signal.aborted) this.#warn('could not run', error);
       };
+      const task = { parent: this.#task, isRecorded: true };
       const run = deps.tasks
-        .run({ parent: this.#task, isRecorded: true }, () =>
-          perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided }),
+        .run(task, () =>
+          perform({ ...claim, name, policy: spec, now, isInTime, job, task, stopTimeout, signal, onDecided }),
         )
         .catch(onFailed)
         .finally(() => {

@@ -18,7 +18,6 @@ import {
   lost,
   runWorker,
   STOP_TIMEOUT_MS,
-  waitForAll,
   WORKER_OPTIONS,
   type Worker,
   type WorkerOptions,
@@ -163,7 +162,7 @@ export class Feed {
       const consuming = worker.spawn(new FeedConsumer(worker, grant, feed, destination, restarts).run());
       // Only a stop limits the wait. After a lost lock, the next batch must not start while the function still runs.
       await waitAtMost(this.#deps.clock, Infinity, consuming, worker.stopSignal);
-      await waitForAll(worker, options.stopTimeout ?? STOP_TIMEOUT_MS, [consuming]);
+      await worker.drain(options.stopTimeout ?? STOP_TIMEOUT_MS, [consuming]);
     }).catch((error: unknown) => {
       throw error instanceof FunctionFailure ? withUnknownOutcome(error.cause) : error;
     });

@@ -237,7 +237,7 @@ export class Election {
 
   async #work<Result>(grant: Grant, term: Term, body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
     const { forceResign, stopTimeout = OVERRUN_MS, signal } = options;
-    const cleanUp = enforceStopTimeout(this.#deps.clock, grant, {
+    const cleanUp = enforceStopTimeout(this.#deps, term, grant, {
       signal,
       stopTimeout: forceResign ? stopTimeout : Infinity,
     });

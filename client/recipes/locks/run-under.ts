@@ -141,7 +141,7 @@ function toAcquireOptions({ logger }: RunDeps, { body, options }: RunCall<unknow
 function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant): Promise<Result> {
   const { tasks, clock, timeoutMs } = deps;
   const task = new LockTask(grant, call.keys, clock, call.isRecorded);
-  const forgetStop = enforceStopTimeout(clock, grant, call.options);
+  const forgetStop = enforceStopTimeout(deps, task, grant, call.options);
   const { abandon, options } = call;
   const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, tasks, task });
   return tasks.run(

@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { RunningTasks, Task } from '../runtime/running-tasks.js';
-import { afterAbort } from '../runtime/stopping.js';
+import { afterAbort, stopTimeoutWarning } from '../runtime/stopping.js';
 import type { Grant } from './grant.js';
 
 /** How long a callback may run after the loss of its lock before the client reports that. */
@@ -18,18 +18,26 @@ interface StopLimits {
  * any stop. Returns a function that cancels both.
  */
 export function enforceStopTimeout(
-  clock: Clock,
+  { clock, logger, tasks }: { readonly clock: Clock; readonly logger: Logger; readonly tasks: RunningTasks },
+  task: Task,
   grant: Grant,
   { signal, stopTimeout = Infinity }: StopLimits,
 ): () => void {
   const forgetSignal = onAbort(signal, () => grant.requestStop(signal?.reason));
   if (stopTimeout === Infinity) return forgetSignal;
-  const cancel = afterAbort(clock, grant.stopSignal, stopTimeout, () =>
-    grant.forfeit(`the callback did not return within the stopTimeout of ${stopTimeout} ms`),
-  );
+  const forfeit = (): void => {
+    if (tasks.stopSignal.aborted && grant.state === 'held')
+      logger.warn(`${grant.label}: ${stopTimeoutWarning(stopTimeout)}`);
+    grant.forfeit(`the callback did not return within the stopTimeout of ${stopTimeout} ms`);
+  };
+  let extension: Timer | undefined;
+  const cancel = afterAbort(clock, grant.stopSignal, stopTimeout, () => {
+    extension = tasks.closeCalls.expire(clock, task, forfeit);
+  });
   return () => {
     forgetSignal();
     cancel();
+    extension?.cancel();
   };
 }
 
@@ -63,10 +71,12 @@ export function reportOverrun(
     // After its own transaction has failed, the callback may continue without the lock.
     // So may a callback that has awaited `close`, which is no longer a running task.
     const hasLimit = grant.state === 'lost' && ms < Infinity && call?.tasks.has(call.task) !== false;
-    if (hasLimit) timer = clock.setTimer(overrun, ms, { unref: true });
+    const mayAwaitClose = call?.tasks.closeCalls.hasCaller(call.task) === true;
+    if (hasLimit) timer = clock.setTimer(overrun, ms, { unref: !mayAwaitClose });
     // The Web Locks API rejects at once, because a lock is usually stolen from a callback that hangs. After `close`, the
-    // process may exit before the timer fires.
-    if (grant.wasRemoved || (hasLimit && call?.tasks.stopSignal.aborted)) call?.abandon(grant.signal.reason as Error);
+    // process may exit before an unreferenced timer fires.
+    if (grant.wasRemoved || (hasLimit && !mayAwaitClose && call?.tasks.stopSignal.aborted))
+      call?.abandon(grant.signal.reason as Error);
   });
   return () => {
     grant.whenLost(undefined);

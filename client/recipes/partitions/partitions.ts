@@ -28,7 +28,6 @@ import {
   type FollowedRange,
   lost,
   runWorker,
-  waitForAll,
   type Worker,
   WORKER_OPTIONS,
   type WorkerOptions,
@@ -156,8 +155,7 @@ class PartitionWorker {
     // The revocation of the lease releases all partitions at once.
     const owned = [...this.#owned.values()];
     for (const { partition } of owned) partition.windDown('the worker is stopping');
-    await waitForAll(
-      worker,
+    await worker.drain(
       stopTimeout,
       owned.map(({ running }) => running),
     );

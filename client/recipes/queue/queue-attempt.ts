@@ -56,6 +56,8 @@ export interface AttemptDeps<Value> {
 const BACKOFF_MS_MAX = 3_600_000;
 /** After this many deferrals, which take about a minute, only the last attempt still waits for another consumer. */
 const RETRY_DEFERRALS_MAX = 15;
+/** How many errors after a stop use no attempt. The stop may have caused them, or the job may be broken. */
+const STOP_ERRORS_MAX = 10;
 /** How long the response to a transaction with `ackOp` may arrive after its watch event. */
 const ACK_RESPONSE_MS = 5_000;
 
@@ -102,8 +104,8 @@ export class Attempt<Value> {
   }
 
   /** Returns the job to the front of the queue without counting the attempt. */
-  async handBack(): Promise<void> {
-    await this.#end(this.#endOp(false), this.#deps.store.move(this.#job, FRONT));
+  async handBack(job: StoredJob = this.#job): Promise<void> {
+    await this.#end(this.#endOp(false), this.#deps.store.move(job, FRONT));
   }
 
   /** Ends the attempt because its job has left the slot, unless the attempt has acknowledged the job itself. */
@@ -123,7 +125,7 @@ export class Attempt<Value> {
   async #runCallback(value: Value): Promise<void> {
     const { assignment } = this;
     const { worker, store, settings } = this.#deps;
-    const { id, failures, losses } = this.#job;
+    const { id, failures, losses, stopErrors = 0 } = this.#job;
     // The process may have been paused for so long that the job has gone to another consumer.
     assignment.assertHeld();
     if (worker.stopSignal.aborted) return this.handBack();
@@ -142,10 +144,15 @@ export class Attempt<Value> {
     } catch (error) {
       if (this.#ack !== 'applied') {
         // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
-        isStopped ||= isAbortError(error, worker.signal) || isAbortError(error, worker.deps.tasks.stopSignal);
-        if (!isStopped) return this.#fail(error, lacksSpace(error) ? 'noSpace' : 'error');
+        const { stopSignal: closing } = worker.deps.tasks;
+        const isInterrupted =
+          isAbortError(error, worker.signal) ||
+          isAbortError(error, closing) ||
+          (isStopped && closing.aborted && isQuorateError(error, 'CLOSED'));
+        const isExcused = isInterrupted || (isStopped && stopErrors < STOP_ERRORS_MAX);
+        if (!isExcused) return this.#fail(error, lacksSpace(error) ? 'noSpace' : 'error');
         logLateError(worker.deps.logger, `the stopped job ${JSON.stringify(id)}`, error);
-        return this.handBack();
+        return this.handBack(isInterrupted ? this.#job : { ...this.#job, stopErrors: stopErrors + 1 });
       }
       this.#warn(`failed after its acknowledgement: ${messageOf(error)}`, error);
     } finally {
@@ -163,10 +170,14 @@ export class Attempt<Value> {
       this.#abandon?.(new Error(reason));
       this.assignment.stop(reason);
     };
-    const timer =
-      settings.jobTimeout === Infinity ? undefined : worker.deps.clock.setTimer(expire, settings.jobTimeout);
+    const { clock, tasks } = worker.deps;
+    let timer: Timer | undefined;
+    if (settings.jobTimeout < Infinity) {
+      const task = enclosingTasks().at(-1);
+      timer = clock.setTimer(() => (timer = tasks.closeCalls.expire(clock, task, expire)), settings.jobTimeout);
+    }
     // The timer of a hung callback must not keep the process alive after the consumer has stopped.
-    if (timer !== undefined) this.assignment.signal.addEventListener('abort', () => timer.cancel());
+    if (timer !== undefined) this.assignment.signal.addEventListener('abort', () => timer?.cancel());
     try {
       return await new Promise<Result>((resolve, reject) => {
         this.#abandon = reject;
@@ -232,14 +243,14 @@ export class Attempt<Value> {
   async #fail(thrown: unknown, cause: 'invalid' | 'error' | 'noSpace'): Promise<void> {
     const { worker, store, settings } = this.#deps;
     const message = messageOf(thrown);
-    const { id, losses, rejectedBy, payload } = this.#job;
+    const { id, losses, rejectedBy, stopErrors, payload } = this.#job;
     const backoff = Math.max(settings.backoff, cause === 'noSpace' ? ALARM_PAUSE_MS : 0);
     const failures = this.#job.failures + 1;
     const failedOn = cause === 'error' ? withConsumer(this.#job.failedOn, settings.id) : this.#job.failedOn;
     const isDead = cause === 'invalid' || (cause === 'error' && failures >= settings.attempts);
     const place = store.placeAfter(backoff && Math.min(backoff * 2 ** (failures - 1), BACKOFF_MS_MAX));
     const error = isDead ? message : undefined;
-    const move = store.move({ id, failures, losses, failedOn, rejectedBy, error, payload }, place);
+    const move = store.move({ id, failures, losses, failedOn, rejectedBy, stopErrors, error, payload }, place);
     if (!(await this.#end(this.#endOp(false), move)))
       return logLateError(worker.deps.logger, `an ended attempt of the job ${JSON.stringify(id)}`, thrown);
     traceWork('queue.jobs', store.name, 1, isDead ? 'dead' : 'retried');

@@ -10,7 +10,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
-import { BATCH_OPS, lost, waitForAll, type Worker } from '../runtime/worker.js';
+import { BATCH_OPS, lost, type Worker } from '../runtime/worker.js';
 import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
 import { QueueRotation } from './queue-rotation.js';
 import type { QueueStore } from './queue-store.js';
@@ -78,8 +78,7 @@ export class QueueConsumer<Value> {
       for (const { attempt } of this.#running.values()) attempt.assignment.requestStop(worker.signal.reason);
       // The next oldest consumer takes over the upkeep.
       void worker.spawn(worker.send((options) => this.#announce(true, options), worker.lease.signal));
-      await waitForAll(
-        worker,
+      await worker.drain(
         this.#settings.stopTimeout,
         this.#slots.map((slot) => this.#close(slot)),
       );

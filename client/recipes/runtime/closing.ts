@@ -7,11 +7,12 @@ import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import type { Clock } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
+import { type CloseCall, RETURN_MS } from './close-calls.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { stopReason } from './stopping.js';
 
 /** A callback may start to await a promise at any time, and no event reports that. */
-const CHECK_MS = { closing: 20, closed: 1_000 } as const;
+const CHECK_MS = 20;
 
 /** Awaited by a loop of the application that `close` has ended. `isLeft` reports that the application has ended it too. */
 export type EndLoop = (isLeft: () => boolean) => Promise<void>;
@@ -19,13 +20,21 @@ export type EndLoop = (isLeft: () => boolean) => Promise<void>;
 interface ClosingDeps {
   readonly tasks: RunningTasks;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly caller: Pick<Caller, 'writes'>;
 }
 
 export class Closing {
   readonly #deps: ClosingDeps;
   readonly #closed = createDeferred<void>();
-  #state: 'open' | 'closing' | 'closed' = 'open';
+  readonly #overtime = createDeferred<void>();
+  readonly #calledOutside = createDeferred<void>();
+  /** Resolves before `#closed`, and wakes the pending loops. */
+  readonly #disconnected = createDeferred<void>();
+  #pendingLoops = 0;
+  #hasAbandoned = false;
+  /** In `overtime`, the timeout has passed, and callbacks that may have awaited `close` can still return. */
+  #state: 'open' | 'closing' | 'overtime' | 'closed' = 'open';
 
   constructor(deps: ClosingDeps) {
     this.#deps = deps;
@@ -43,49 +52,119 @@ export class Closing {
       // Set the state first, because a listener of a `stopSignal` may call `close` again.
       this.#state = 'closing';
       close()
-        .finally(() => (this.#state = 'closed'))
+        .finally(() => this.#finish())
         .then(resolve, reject);
     }
-    return this.#deps.tasks.callers().length === 0 ? promise : this.#waitInCallback(isFirst);
+    if (this.#deps.tasks.callers().length > 0) return this.#waitInCallback(isFirst);
+    this.#calledOutside.resolve();
+    return promise;
+  }
+
+  /** Stops all tasks, and waits for them. Returns the milliseconds that it has added to `timeoutMs`, up to `RETURN_MS`. */
+  async drain(timeoutMs: number): Promise<number> {
+    const { tasks, clock, logger } = this.#deps;
+    await waitAtMost(clock, timeoutMs, tasks.stopAll());
+    if (tasks.callbackCount === 0) return 0;
+    this.#hasAbandoned = true;
+    const unblocked = timeoutMs === 0 ? [] : tasks.closeCalls.unblock();
+    logger.warn(timeoutWarning(timeoutMs, tasks.callbackCount));
+    if (unblocked.length === 0) return 0;
+    // The process may exit as soon as a call resolves, and Node.js prints a warning in the next tick.
+    await this.#nextTick();
+    const startedAt = clock.now();
+    this.#state = 'overtime';
+    this.#overtime.resolve();
+    // These callbacks may have spent their whole timeout waiting, so they get it again, unless that delays another call.
+    const returned = tasks.waitForCallbacks(unblocked);
+    await waitAtMost(clock, RETURN_MS, returned);
+    if (timeoutMs > RETURN_MS)
+      await waitAtMost(clock, timeoutMs - RETURN_MS, Promise.race([returned, this.#calledOutside.promise]));
+    this.#state = 'closing';
+    return Math.min(clock.now() - startedAt, RETURN_MS);
   }
 
   /**
-   * Throws CLOSED if work that would be recorded as done awaits the loop. A loop that such work may only have started in the
-   * background stays pending until that work has ended, because an error would be an unhandled rejection.
+   * Throws CLOSED if work that would be recorded as done is known to await the loop. Any other loop in such work may run in
+   * the background, where an error would be an unhandled rejection. It ends when the work has ended, or when the client is
+   * closed and can record nothing.
    */
   readonly endLoop: EndLoop = async (isLeft) => {
-    const isRecorded = (task: Task): boolean => task.isRecorded === true;
-    const isInWork = (): boolean => this.hasBegun && !isLeft() && this.#deps.tasks.enclosing().some(isRecorded);
-    if ((await this.#untilAwaited(isInWork, isRecorded)).length > 0) throw stopReason('the client is closing');
+    const { tasks } = this.#deps;
+    const isInWork = (): boolean => this.hasBegun && !isLeft() && tasks.enclosing().some(isRecorded);
+    if (!isInWork()) return;
+    this.#pendingLoops += 1;
+    try {
+      for (await this.#nextTick(); isInWork(); await this.#nextCheck()) {
+        if (tasks.awaiting().some(isRecorded)) throw stopReason('the client is closing');
+        if (this.#state === 'closed') return;
+      }
+    } finally {
+      this.#pendingLoops -= 1;
+    }
   };
+
+  /** Lets the pending loops end before `close` resolves. */
+  async #finish(): Promise<void> {
+    this.#state = 'closed';
+    this.#disconnected.resolve();
+    // An `observe` loop ends with the connection, so it may not be counted yet.
+    if (this.#hasAbandoned) await this.#nextTick();
+    if (this.#pendingLoops > 0) await this.#nextTick();
+  }
 
   async #waitInCallback(isFirst: boolean): Promise<void> {
     const { tasks, caller } = this.#deps;
-    const awaiting = await this.#untilAwaited(
-      () => this.#state === 'closing' && tasks.callers().length > 0,
-      (task) => tasks.has(task),
-    );
-    if (awaiting.length > 0 && (!isFirst || awaiting.some(({ keepsClientOpen }) => keepsClientOpen))) {
-      // The process may exit next.
-      const flushed = tasks.waitForOthers(tasks.callers()).then(() => caller.writes.settled());
-      return Promise.race([this.#closed.promise, flushed]);
+    const resolvesEarly = (awaiting: readonly Task[]): boolean =>
+      awaiting.some((task) => !isFirst || task.keepsClientOpen === true || isRecorded(task));
+    const callers = tasks.callers();
+    const call = { callers, resolvesEarly: resolvesEarly(callers), isOverdue: this.#state === 'overtime' };
+    const forget = tasks.closeCalls.add(call);
+    try {
+      const awaiting = await this.#untilAwaited(call);
+      if (resolvesEarly(awaiting)) {
+        // The process may exit next.
+        const flushed = tasks.waitForOthers(tasks.callers()).then(() => caller.writes.settled());
+        await Promise.race([this.#closed.promise, this.#overtime.promise, flushed]);
+        if (tasks.callers().length > 0) return;
+      } else {
+        forget();
+        for (const task of awaiting) tasks.remove(task);
+      }
+      await this.#closed.promise;
+    } finally {
+      forget();
     }
-    for (const task of awaiting) tasks.remove(task);
-    return this.#closed.promise;
   }
 
-  /** Returns the selected tasks as soon as one awaits this call. Returns none once `isNeeded` fails. */
-  async #untilAwaited(isNeeded: () => boolean, isSelected: (task: Task) => boolean): Promise<readonly Task[]> {
-    const { tasks, clock } = this.#deps;
-    if (isNeeded()) await new Promise<void>((resolve) => clock.defer(resolve));
-    while (isNeeded()) {
-      const awaiting = tasks.awaiting().filter(isSelected);
+  /** Returns the tasks that await `call`, as soon as there are any. Returns none if its callers or the client end first. */
+  async #untilAwaited(call: CloseCall<Task>): Promise<readonly Task[]> {
+    const { tasks } = this.#deps;
+    for (await this.#nextTick(); this.#state !== 'closed' && tasks.callers().length > 0; await this.#nextCheck()) {
+      const awaiting = call.isOverdue ? tasks.callers() : tasks.awaiting().filter((task) => tasks.has(task));
       if (awaiting.length > 0) return awaiting;
-      if (this.#state === 'closing') await waitAtMost(clock, CHECK_MS.closing, this.#closed.promise);
-      else await new Promise<void>((resolve) => clock.setTimer(resolve, CHECK_MS.closed, { unref: true }));
     }
     return [];
   }
+
+  #nextCheck(): Promise<unknown> {
+    return waitAtMost(this.#deps.clock, CHECK_MS, this.#disconnected.promise);
+  }
+
+  #nextTick(): Promise<void> {
+    return new Promise((resolve) => this.#deps.clock.defer(resolve));
+  }
+}
+
+function isRecorded(task: Task): boolean {
+  return task.isRecorded === true;
+}
+
+function timeoutWarning(timeoutMs: number, count: number): string {
+  return (
+    `client.close has reached its timeout of ${timeoutMs} ms with ${count} unfinished ` +
+    `${count === 1 ? 'callback' : 'callbacks'}, whose work may run again. Raise it with client.close({ timeout }), ` +
+    'which also limits every stopTimeout. If a callback itself waits for close, remove that await instead'
+  );
 }
 
 /** Returns the `timeout` in the options of `close`, if it has a usable one. `close` never fails, so mistakes are warnings. */

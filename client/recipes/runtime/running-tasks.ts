@@ -3,9 +3,10 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import { awaitingFrames } from '../../lib/async-stack.js';
+import { awaitingCallSites } from '../../lib/async-stack.js';
 import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
+import { CloseCalls } from './close-calls.js';
 import { stopReason } from './stopping.js';
 
 /** A callback of the application, or a worker or schedule that starts such callbacks. */
@@ -14,7 +15,7 @@ export interface Task {
   stop?(reason: QuorateError): void;
   /** The worker or schedule that started this callback. When it ends, the callback is no longer waited for. */
   readonly parent?: Task;
-  /** Whether a normal return records the work as done, as for a job. */
+  /** Whether a normal return records the work as done, as for a job. It implies `keepsClientOpen`. */
   readonly isRecorded?: boolean | undefined;
   /** Keeps the client open until the task has ended even if the task awaits `close`, so that it can store its result. */
   readonly keepsClientOpen?: boolean;
@@ -41,7 +42,10 @@ export function enclosingTasks(): readonly Task[] {
 }
 
 export class RunningTasks {
+  readonly closeCalls = new CloseCalls<Task>();
   readonly #running = new Set<Task>();
+  /** The tasks that only start callbacks. */
+  readonly #workers = new WeakSet<Task>();
   /** The tasks that have called `close`. They must not wait for each other. */
   readonly #closers = new Set<Task>();
   /** The running tasks that have `external`. */
@@ -49,6 +53,11 @@ export class RunningTasks {
   readonly #stopping = new AbortController();
   readonly #linked = new WeakMap<AbortSignal, AbortSignal>();
   #changed: Deferred<void> | undefined;
+
+  /** The number of callbacks that are running, or whose result is not stored yet. */
+  get callbackCount(): number {
+    return [...this.#running].filter((task) => !this.#workers.has(task)).length;
+  }
 
   /** Aborts when the client starts closing. */
   get stopSignal(): AbortSignal {
@@ -125,6 +134,7 @@ export class RunningTasks {
 
   /** Tracks a worker or schedule until `work` settles. */
   track<Result>(task: Task, work: Promise<Result>): Promise<Result> {
+    if (task.external === undefined) this.#workers.add(task);
     this.#add(task);
     return work.finally(() => {
       for (const other of this.#running) if (other === task || other.parent === task) this.remove(other);
@@ -147,10 +157,11 @@ export class RunningTasks {
 
   /** Returns those of `enclosing` that are known to await the current function. Call it after an `await`. */
   awaiting(): readonly Task[] {
-    const lines = awaitingFrames();
-    const count = (name: string): number => lines.filter((line) => line.includes(name)).length;
-    const innermost = enclosingTasks().toReversed().slice(0, count(frames.quorateCallback.name));
-    const external = this.enclosing().filter((task) => task.external !== undefined && count(task.external.library) > 0);
+    const sites = awaitingCallSites();
+    const depth = sites.filter((site) => site.getFunctionName() === frames.quorateCallback.name).length;
+    const innermost = enclosingTasks().toReversed().slice(0, depth);
+    const isInTrace = (library: string): boolean => sites.some((site) => site.getFileName()?.includes(library));
+    const external = this.enclosing().filter((task) => task.external !== undefined && isInTrace(task.external.library));
     return withParents([...innermost, ...external]);
   }
 
@@ -167,6 +178,17 @@ export class RunningTasks {
     for (const task of callers) if (this.#running.has(task)) this.#closers.add(task);
     this.#notify();
     return this.#until(() => this.#running.size === this.#closers.size);
+  }
+
+  /** Resolves when the callbacks among `tasks` have ended. */
+  waitForCallbacks(tasks: readonly Task[]): Promise<void> {
+    const callbacks = tasks.filter((task) => !this.#workers.has(task));
+    return this.#until(() => !this.#isAnyRunning(callbacks));
+  }
+
+  /** Whether a callback that `parent` has started is still running. */
+  hasCallbackOf(parent: Task): boolean {
+    return [...this.#running].some((task) => task.parent === parent);
   }
 
   /** Stops tracking a task. Idempotent. */

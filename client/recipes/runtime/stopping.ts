@@ -9,6 +9,10 @@ export function stopReason(detail: string): QuorateError {
   return new QuorateError('CLOSED', { detail, outcome: 'unknown' });
 }
 
+export function stopTimeoutWarning(ms: number): string {
+  return `client.close abandons a callback after its stopTimeout of ${ms} ms. Raise stopTimeout to let it finish`;
+}
+
 /** Accepts undefined, 0, a positive duration and Infinity. */
 export function checkStopTimeout(stopTimeout: unknown): void {
   if (stopTimeout !== undefined && stopTimeout !== 0) checkMs('stopTimeout', stopTimeout);

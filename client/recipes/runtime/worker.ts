@@ -13,13 +13,14 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { Admission } from './admission.js';
+import { RETURN_MS } from './close-calls.js';
 import type { EndLoop } from './closing.js';
 import { RangeMirror, type RecipeDeps } from './range-mirror.js';
 import { innerTimeoutMs, isTransient, withRetries } from './retry.js';
 import { isRolledBack } from './rollback-check.js';
 import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
-import { checkStopTimeout, stopReason } from './stopping.js';
+import { checkStopTimeout, stopReason, stopTimeoutWarning } from './stopping.js';
 import { isLoss } from './under-lease.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -109,6 +110,18 @@ export class Worker {
   call<Result>(callback: () => Promise<Result> | Result, task: Task): Promise<Result> {
     this.#task.hasStartedCallback = true;
     return this.deps.tasks.run({ ...task, parent: this.#task, keepsClientOpen: true }, callback);
+  }
+
+  /** Waits for the callbacks of an ended period, but no longer than `stopTimeout` or the lease. */
+  async drain(stopTimeout: number, running: Iterable<Promise<unknown>>): Promise<void> {
+    const { clock, tasks } = this.deps;
+    const { signal } = this.lease;
+    const ended = Promise.allSettled(running);
+    const isAbandoning = (): boolean => tasks.stopSignal.aborted && !signal.aborted && tasks.hasCallbackOf(this.#task);
+    await waitAtMost(clock, stopTimeout, ended, signal);
+    if (isAbandoning() && tasks.closeCalls.unblock(this.#task).length > 0)
+      await waitAtMost(clock, RETURN_MS, ended, signal);
+    if (isAbandoning()) this.warn(stopTimeoutWarning(stopTimeout));
   }
 
   end(reason: unknown): void {
@@ -283,15 +296,6 @@ async function outlastAlarms<Result>(
   } catch (error) {
     throw signal.aborted ? signal.reason : error;
   }
-}
-
-/** Waits for functions of the application, but no longer than `timeout` or the lease. */
-export async function waitForAll(
-  { deps, lease }: Worker,
-  timeout: number,
-  running: Iterable<Promise<unknown>>,
-): Promise<void> {
-  await waitAtMost(deps.clock, timeout, Promise.allSettled(running), lease.signal);
 }
 
 /** Returns the error that makes a worker start again with a new lease. */

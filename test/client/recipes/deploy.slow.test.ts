@@ -8,6 +8,9 @@ import { noop, numberSchema, type Owner } from './contract/row.js';
 import { workerRows } from './contract/worker-rows.js';
 
 const ROWS = { ...lockRows, ...workerRows, ...dataRows };
+const queueOf = (client: Client) => client.queue('x', { value: numberSchema });
+/** The async stack trace ends at a promise with two handlers. */
+const untraced = (promise: Promise<void>): Promise<void> => (void promise.then(noop), promise);
 const LOOPS: Record<string, (client: Client, options: { signal?: AbortSignal }) => AsyncIterable<unknown>> = {
   watch: (client, options) => client.watch('k', options),
   keyspace: (client, options) => client.keyspace('k/', { value: numberSchema }).watch(options),
@@ -47,7 +50,22 @@ describe.each(Object.entries(LOOPS))('a loop over %s that client.close interrupt
   it('ends in a job that has passed its stopSignal, or does not await the loop', async () => {
     expect(await endIn('queue', (loop, { stopSignal }) => loop({ signal: stopSignal }))).toBe('ended');
     expect(await endIn('queue', (loop, { stopSignal }) => (void loop(), aborted(stopSignal)))).toBe('ended');
-    expect(await endIn('queue', (loop) => (void loop(), never()))).toBe('still running');
+    expect(await endIn('queue', (loop) => (void loop(), never()))).toBe(name === 'observe' ? 'ended' : 'still running');
+  });
+
+  it('ends before close resolves if jobs share it, and completes none of them', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const loop = async (): Promise<void> => {
+      for await (const _ of open(client, {}));
+    };
+    let shared: Promise<void> | undefined;
+    let cleanups = 0;
+    for (const value of [1, 2]) await queueOf(client).add(value);
+    void queueOf(client).process(() => (shared ??= loop()).finally(() => (cleanups += 1)), { concurrency: 2 });
+    await cluster.advance(2_000);
+    expect(await cluster.advanceUntil(client.close().then(() => cleanups))).toBe(2);
+    const { ready, active } = await queueOf(other).stats();
+    expect(ready + active).toBe(2);
   });
 });
 
@@ -80,6 +98,100 @@ describe('a callback that awaits client.close', () => {
       return lock.state;
     });
     expect(await cluster.advanceUntil(outer)).toBe('held');
+  });
+});
+
+describe.each([
+  ['with a trace', (client: Client) => client.close()],
+  ['without a trace', (client: Client) => untraced(client.close())],
+])('work that awaits client.close %s', (_, close) => {
+  const IS_DONE = {
+    queue: (other: Client) =>
+      queueOf(other)
+        .stats()
+        .then(({ ready, delayed, active }) => ready + delayed + active === 0),
+    once: async (other: Client) => (await other.once('x', () => 'again')) !== 'again',
+    cron: async (other: Client) => (await other.schedules.history('x')).some(({ state }) => state === 'succeeded'),
+  };
+
+  it.each([
+    ['queue', {}, 3_000],
+    ['once', {}, 3_000],
+    ['cron', {}, 3_000],
+    ['queue', { stopTimeout: 2_000 }, 100],
+    ['queue', { jobTimeout: 2_000 }, 100],
+    ['once', { stopTimeout: 2_000 }, 100],
+    ['cron', { stopTimeout: 2_000 }, 100],
+  ] as const)('is recorded by %s with %j if it returns %i ms later', async (kind, options: object, ms) => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    const running = ROWS[kind].run(client, () => close(client).then(() => sleep(ms)), options);
+    await Promise.all([running, cluster.advance(12_000)]);
+    expect([await IS_DONE[kind](other), client.stats().leases]).toEqual([true, 0]);
+  });
+
+  it('is recorded although another callback hangs', async () => {
+    const { cluster, client, other } = await startWithClients();
+    void client.mutex('m').run(never);
+    await cluster.advance(500);
+    await cluster.advanceUntil(ROWS.queue.run(client, () => close(client), {}));
+    expect(await IS_DONE.queue(other)).toBe(true);
+  });
+
+  it('delays another call by at most a second if it then hangs in an outage', async () => {
+    const { cluster, client } = await startWithClients();
+    void ROWS.queue.run(
+      client,
+      ({ stopSignal }) =>
+        aborted(stopSignal)
+          .then(() => close(client))
+          .then(never),
+      {},
+    );
+    await cluster.advance(500);
+    cluster.isolate(client);
+    await cluster.advanceUntil(client.close(), { timeLimit: 6_000 });
+    expect(client.stats().leases).toBe(0);
+  });
+});
+
+describe.each(['mutex', 'once', 'cron', 'queue', 'feed', 'partitions'] as const)('client.close in %s', (kind) => {
+  it.each([
+    [1_000, 30_000, []],
+    [60_000, 30_000, ['timeout of 5000 ms']],
+    [60_000, 2_000, ['stopTimeout of 2000 ms']],
+  ])('with a callback of %i ms and a stopTimeout of %i warns of %j', async (ms, stopTimeout, warnings) => {
+    const { cluster, client, sleep } = await startWithClients();
+    ROWS[kind]
+      .run?.(client, ({ stopSignal }) => aborted(stopSignal).then(() => sleep(ms)), { stopTimeout })
+      .catch(noop);
+    await cluster.advance(2_000);
+    await cluster.advanceUntil(client.close());
+    const named = cluster.timeline.join('\n').match(/(?<=client\.close .* its )\w+ of \d+ ms/g) ?? [];
+    expect(named.slice(0, 1)).toEqual(warnings);
+  });
+});
+
+describe('a job that fails after every stop', () => {
+  it.each([
+    ['its own error', 12, { ready: 0, dead: 1 }],
+    ['the reason of the stop', 15, { ready: 1, dead: 0 }],
+  ])('with %s runs in %i of 15 consumers, and leaves %j', async (thrown, expectedRuns, stats) => {
+    const { cluster, client } = await startWithClients();
+    await queueOf(client).add(1);
+    let runs = 0;
+    const fail = async ({ stopSignal }: Owner): Promise<void> => {
+      runs += 1;
+      await aborted(stopSignal);
+      throw thrown === 'its own error' ? new Error('not a video') : stopSignal.reason;
+    };
+    for (let count = 0; count < 15; count += 1) {
+      const stopping = new AbortController();
+      const processing = queueOf(client).process(fail, { attempts: 2, backoff: 0, signal: stopping.signal });
+      await cluster.advance(500);
+      stopping.abort();
+      await cluster.advanceUntil(processing);
+    }
+    expect([runs, await queueOf(client).stats()]).toMatchObject([expectedRuns, stats]);
   });
 });
 

@@ -407,7 +407,7 @@ describe('closing a cron schedule', () => {
     await all.until(25);
     expect(tookMs).toBeLessThan(1_000);
     const { client } = await all.start('b', every10s);
-    expect((await client.schedules.history('job')).at(-1)).toMatchObject({ state: 'lost', by: 'a' });
+    expect((await client.schedules.history('job')).at(-1)).toMatchObject({ state: 'succeeded', by: 'a' });
   });
 });
 
