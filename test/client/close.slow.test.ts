@@ -27,6 +27,7 @@ import {
   type Watch,
 } from '../../client/index.js';
 import { clusterCron } from '../../client/cron-index.js';
+import { silentLogger } from '../../client/lib/logger.js';
 import { type RunningServer, startServer } from '../../server/index.js';
 import { CountingClock } from './counting-clock.js';
 import { SilenceableTransport } from './silenceable-transport.js';
@@ -336,7 +337,7 @@ describe('client.close', () => {
 
   beforeAll(async () => {
     server = await startServer({ dataDir: ':memory:' });
-    holder = await connect(server);
+    holder = await connect(server, { logger: silentLogger });
     for (let count = 0; count < SIZE; count += 1) await holder.kv.put(`scanned/${count}`, '1');
     await holder.mutex(BUSY).acquire();
     await holder.rwLock(BUSY).read();
@@ -354,7 +355,7 @@ describe('client.close', () => {
     it.each(rows)('ends a pending call of %s, and leaks no timer or RPC', async (_method, row) => {
       const clock = new CountingClock();
       const transport = new SilenceableTransport(server.door);
-      const client = await connect('m:1', { clock, transport });
+      const client = await connect('m:1', { clock, transport, logger: silentLogger });
       const begin = await row(client);
       transport.isMute = isSilent;
       const over = begin().catch((error: unknown) => {

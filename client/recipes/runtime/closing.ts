@@ -52,6 +52,7 @@ export class Closing {
       // Set the state first, because a listener of a `stopSignal` may call `close` again.
       this.#state = 'closing';
       close()
+        // oxlint-disable-next-line typescript/no-misused-promises -- `finally` waits for the returned promise
         .finally(() => this.#finish())
         .then(resolve, reject);
     }
