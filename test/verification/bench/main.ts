@@ -11,9 +11,9 @@
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
  *                           [--member leader|follower] [--route list,address,haproxy,nginx, also haproxy-tcp]
  *                           [--fault killed,frozen,vanished,cut,cut-inbound,cut-outbound,slow-disk,hung-disk,vanished-tls]
- * npm run bench -- fleet|idle [--clients 1000] [--only quorate|etcd] [--login off,on] [--route list, also address]
- *                             [--part start,idle,kill,rolling,restart,proxy, also freeze-leader,freeze-follower]
- *                             [--seconds 10, for idle] [--baseline CHECKOUT]
+ * npm run bench -- fleet|idle [--clients 1000] [--only quorate|etcd] [--login off,on] [--route list, also address,haproxy-tcp]
+ *                             [--part start,idle,kill,rolling,restart,proxy, also kill-follower,freeze-leader,freeze-follower]
+ *                             [--seconds 10, for idle] [--ttl 10, in seconds] [--baseline CHECKOUT]
  * npm run bench -- disconnect [--rounds 5] [--grace MS] [--clients 50] [--member leader|follower] [--route list,address]
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
@@ -108,6 +108,7 @@ const { positionals, values } = parseArgs({
     route: { type: 'string' },
     clients: { type: 'string' },
     login: { type: 'string' },
+    ttl: { type: 'string' },
     grace: { type: 'string' },
     baseline: { type: 'string' },
     beside: { type: 'string' },
@@ -271,12 +272,18 @@ async function fleet(): Promise<void> {
   const options = {
     clients: positive('clients', values.clients ?? '1000'),
     parts: chosen('part', values.part ?? 'start,idle,kill,rolling,restart,proxy', FLEET_PARTS),
+    ttlSeconds: positive('ttl', values.ttl ?? '10'),
     idleSeconds: positive('seconds', values.seconds ?? '10'),
     nodeArgs,
   };
-  for (const route of chosen('route', values.route ?? 'list', ['list', 'address']))
+  for (const route of chosen('route', values.route ?? 'list', ['list', 'address', 'haproxy-tcp']))
     for (const login of chosen('login', values.login, ['off', 'on']))
-      await runFleet(subjects, { ...options, hasProxy: route === 'address', hasLogin: login === 'on' });
+      await runFleet(subjects, {
+        ...options,
+        hasProxy: route !== 'list',
+        usesHaproxy: route === 'haproxy-tcp',
+        hasLogin: login === 'on',
+      });
 }
 
 function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {

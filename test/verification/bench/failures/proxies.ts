@@ -13,7 +13,7 @@ import type { RunningProcess } from '../../../harness/process.js';
 import type { Route } from './selection.js';
 import { CLIENT_PORT, type Testbed } from './testbed.js';
 
-const CONNECTIONS_MAX = 8_000;
+export const CONNECTIONS_MAX = 8_000;
 
 export async function startHaproxy(testbed: Testbed, mode: 'http' | 'tcp'): Promise<Route> {
   const { addresses, authority } = testbed;
@@ -96,7 +96,7 @@ async function writePem({ authority }: Testbed): Promise<string | undefined> {
   return file;
 }
 
-async function untilListening(proxy: RunningProcess, port: number): Promise<void> {
+export async function untilListening(proxy: RunningProcess, port: number): Promise<void> {
   await until('the proxy to listen', 10_000, () => {
     if (proxy.exit() !== undefined) throw new Error(proxy.logTail());
     const socket = connect(port, '127.0.0.1');

@@ -14,11 +14,8 @@ export interface Injected {
 }
 
 export const FAULTS = {
-  async kill(_, { leader }) {
-    const atMs = leader.kill();
-    await leader.exited();
-    return { atMs, repair: () => leader.start() };
-  },
+  kill: (_, { leader }) => kill(leader),
+  'kill-follower': (_, { followers }) => kill(followers[0] as ClusterMember),
   async rolling({ cluster }, { leader, followers }) {
     for (const member of followers) {
       await member.stop();
@@ -46,6 +43,12 @@ export const FAULTS = {
 } satisfies Record<string, (fleet: Fleet, leadership: Leadership) => Promise<Injected>>;
 
 export type Fault = keyof typeof FAULTS;
+
+async function kill(member: ClusterMember): Promise<Injected> {
+  const atMs = member.kill();
+  await member.exited();
+  return { atMs, repair: () => member.start() };
+}
 
 function freeze(member: ClusterMember): Injected {
   member.pause();

@@ -6,11 +6,14 @@ import { Authority } from '../../../harness/certificates.js';
 import { type Cluster, withCluster } from '../../../harness/cluster.js';
 import type { MemberSpec } from '../../../harness/etcd.js';
 import { freePort } from '../../../harness/ports.js';
+import type { RunningProcess } from '../../../harness/process.js';
 import { RemoteProcess } from '../../../harness/remote-process.js';
 import { secureArgs } from '../../../harness/secure-members.js';
 import { addUsers, USER } from '../auth.js';
+import { untilListening } from '../failures/proxies.js';
 import type { Subject } from '../failures/selection.js';
 import type { ClientCounts, ClientRequest } from './client-process.js';
+import { spawnHaproxy } from './haproxy.js';
 import type { FleetTarget } from './instances.js';
 import type { ProxyRequest } from './proxy-process.js';
 
@@ -23,6 +26,9 @@ export interface FleetSettings {
   readonly clients: number;
   readonly hasLogin: boolean;
   readonly hasProxy: boolean;
+  /** Whether the proxy is HAProxy instead of the benchmark's own. */
+  readonly usesHaproxy: boolean;
+  readonly ttlSeconds: number;
   /** Node.js flags for Quorate's members and the client processes. */
   readonly nodeArgs: readonly string[];
 }
@@ -30,12 +36,14 @@ export interface FleetSettings {
 export class Fleet {
   readonly #processes: readonly RemoteProcess<ClientRequest>[];
   #proxy: RemoteProcess<ProxyRequest> | undefined;
+  #haproxy: RunningProcess | undefined;
 
   private constructor(
     readonly settings: FleetSettings,
     readonly cluster: Cluster,
     private readonly target: FleetTarget,
     private readonly proxyRequest: ProxyRequest,
+    private readonly folder: string,
   ) {
     const file = join(import.meta.dirname, 'client-process.ts');
     this.#processes = Array.from({ length: PROCESSES }, () => new RemoteProcess(file, settings.nodeArgs));
@@ -57,6 +65,7 @@ export class Fleet {
     };
     const target: FleetTarget = {
       subject,
+      ttlSeconds: settings.ttlSeconds,
       endpoints: (hasProxy ? [port] : memberPorts).map((each) => `127.0.0.1:${each}`),
       tls: { ca: authority.cert, cert, key },
       auth: hasLogin ? USER : undefined,
@@ -69,12 +78,13 @@ export class Fleet {
     const isProfiled = nodeArgs.length > 0;
     await withCluster({ ...program, argsOf }, async (cluster) => {
       if (hasLogin) await addUsers((await cluster.untilLeadership()).leader.spec.endpoint);
-      const fleet = new Fleet(settings, cluster, target, { kind: 'restart', port, memberPorts });
+      const fleet = new Fleet(settings, cluster, target, { kind: 'restart', port, memberPorts }, authority.folder);
       try {
         if (hasProxy) await fleet.restartProxy();
         await Promise.all(fleet.#processes.map((child) => child.call({ kind: 'add', target, numbers: [] })));
         await use(fleet);
       } finally {
+        fleet.#haproxy?.signal('SIGKILL');
         for (const child of [...fleet.#processes, fleet.#proxy]) child?.end(isProfiled ? 'SIGTERM' : 'SIGKILL');
       }
       if (isProfiled) await Promise.all(cluster.members.map((member) => member.stop()));
@@ -107,6 +117,12 @@ export class Fleet {
   }
 
   async restartProxy(): Promise<void> {
+    if (this.settings.usesHaproxy) {
+      this.#haproxy?.signal('SIGKILL');
+      await this.#haproxy?.exited;
+      this.#haproxy = await spawnHaproxy(this.proxyRequest, this.folder);
+      return untilListening(this.#haproxy, this.proxyRequest.port);
+    }
     this.#proxy ??= new RemoteProcess(join(import.meta.dirname, 'proxy-process.ts'));
     await this.#proxy.call(this.proxyRequest);
   }

@@ -1,7 +1,6 @@
 /** One instance of a fleet: a client that holds a lock and watches a key, with Quorate's SDK or with `etcd3`. */
 import { Etcd3, type IOptions } from 'etcd3';
 import { importSdk } from '../clients.js';
-import { TTL_SECONDS } from '../contender.js';
 import { SILENT } from '../failures/application.js';
 import type { Subject } from '../failures/selection.js';
 
@@ -14,6 +13,7 @@ const WATCH_RETRY_MS_MAX = 500;
 
 export interface FleetTarget {
   readonly subject: Subject;
+  readonly ttlSeconds: number;
   readonly endpoints: readonly string[];
   readonly tls: Readonly<Record<'ca' | 'cert' | 'key', string>>;
   readonly auth: Readonly<Record<'user' | 'password', string>> | undefined;
@@ -30,7 +30,10 @@ export function startInstance(target: FleetTarget, number: number): Promise<Inst
   return (target.subject.name === 'etcd' ? startEtcd : startQuorate)(target, number);
 }
 
-async function startQuorate({ subject, endpoints, tls, auth }: FleetTarget, number: number): Promise<Instance> {
+async function startQuorate(
+  { subject, endpoints, tls, auth, ttlSeconds }: FleetTarget,
+  number: number,
+): Promise<Instance> {
   const { connect } = await importSdk(subject);
   const client = await connect(endpoints, {
     namespace: PREFIX,
@@ -39,7 +42,7 @@ async function startQuorate({ subject, endpoints, tls, auth }: FleetTarget, numb
     logger: SILENT,
     connectTimeout: START_MS_MAX,
   });
-  const lock = await client.mutex(String(number)).acquire({ ttl: TTL_SECONDS * 1_000 });
+  const lock = await client.mutex(String(number)).acquire({ ttl: ttlSeconds * 1_000 });
   const instance: Instance = { revision: 0, isLost: () => lock.state === 'lost' };
   return new Promise((resolve, reject) => {
     const watch = async (): Promise<void> => {
@@ -62,7 +65,7 @@ const watchBackoff = (): FaultHandling['watchBackoff'] => ({
 /** The default policy of `etcd3` blocks a host for 5 s after three failures. `etcd3` calls only `execute`. */
 const NO_CIRCUIT_BREAKER = { execute: async (call: () => unknown) => call() } as ReturnType<FaultHandling['host']>;
 
-async function startEtcd({ endpoints, tls, auth }: FleetTarget, number: number): Promise<Instance> {
+async function startEtcd({ endpoints, tls, auth, ttlSeconds }: FleetTarget, number: number): Promise<Instance> {
   const client = new Etcd3({
     // With one target for all members, grpc-js keeps one connection. With a list, `etcd3` connects to every member.
     hosts: `ipv4:${endpoints.map((_, index) => endpoints[(number + index) % endpoints.length]).join()}`,
@@ -75,7 +78,7 @@ async function startEtcd({ endpoints, tls, auth }: FleetTarget, number: number):
     faultHandling: { host: () => NO_CIRCUIT_BREAKER, watchBackoff: watchBackoff() },
   });
   // These are the requests of `client.lock`, which does not report the loss of its lease.
-  const [key, lease] = [`${PREFIX}${number}`, client.lease(TTL_SECONDS)];
+  const [key, lease] = [`${PREFIX}${number}`, client.lease(ttlSeconds)];
   await client
     .if(key, 'Create', '==', 0)
     .then(

@@ -2,7 +2,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Cluster } from '../../../harness/cluster.js';
 import type { Txn } from '../../checkers/operation.js';
-import { TTL_SECONDS } from '../contender.js';
 import { type Fault, FAULTS, type Injected } from './faults.js';
 import type { Fleet } from './fleet.js';
 import { WATCHED_KEY } from './instances.js';
@@ -10,7 +9,7 @@ import { WATCHED_KEY } from './instances.js';
 export const RECOVERY_MS_MAX = 40_000;
 const POLL_MS = 100;
 /** A new leader restarts every TTL and adds an election timeout. The rest is for revoking the expired leases. */
-const EXPIRY_MS = TTL_SECONDS * 1_000 + 3_000;
+const EXPIRY_MARGIN_MS = 3_000;
 
 export interface Recovery {
   /** The time until the cluster accepted a write. Infinity if it exceeds RECOVERY_MS_MAX. */
@@ -27,7 +26,7 @@ export interface Recovery {
 export async function measureRecovery(fleet: Fleet, fault: Fault): Promise<Recovery> {
   const {
     cluster,
-    settings: { clients },
+    settings: { clients, ttlSeconds },
   } = fleet;
   await fleet.logIn();
   const leadership = await cluster.untilSettled();
@@ -44,7 +43,7 @@ export async function measureRecovery(fleet: Fleet, fault: Fault): Promise<Recov
   }
   const watchesMs = back.watches === clients ? elapsedMs() : Infinity;
 
-  if (writeMs < Infinity) await delay(Math.max(0, writeMs + EXPIRY_MS - elapsedMs()));
+  if (writeMs < Infinity) await delay(Math.max(0, writeMs + ttlSeconds * 1_000 + EXPIRY_MARGIN_MS - elapsedMs()));
   // Each client has one lease. If no member responds, only the clients' reports count.
   const leases = await Promise.any(cluster.running.map(({ client }) => client.leaseCount())).catch(() => clients);
   const end = await fleet.count();

@@ -42,7 +42,7 @@ export function verdictsOf(title: string, ours: Results, etcd: Results): readonl
     const text = `${title}, ${name}: at most ${Number(max.toFixed(2))}: ${Number(value.toFixed(2))}`;
     lines.push(verdict(value <= max && value < Infinity, text));
   };
-  for (const part of ['start', 'idle', 'kill', 'rolling', 'freeze-leader', 'freeze-follower'] as const)
+  for (const part of ['start', 'idle', 'kill', 'kill-follower', 'rolling', 'freeze-leader', 'freeze-follower'] as const)
     check(`${part}, locks lost`, ours[part]?.lost, 0);
   for (const part of ['start', 'idle'] as const) {
     const [cost, theirs] = [ours[part], etcd[part]];

@@ -17,10 +17,11 @@ export interface FleetOptions extends Omit<FleetSettings, 'subject'> {
 }
 
 export async function runFleet(subjects: readonly Subject[], options: FleetOptions): Promise<void> {
-  const { clients, hasLogin, hasProxy } = options;
+  const { clients, hasLogin, hasProxy, usesHaproxy } = options;
+  const route = usesHaproxy ? ', HAProxy' : ', one address';
   // At a nice value of 0, Quorate's members would raise their priority above that of the clients, and etcd's would not.
   setPriority(Math.max(1, getPriority()));
-  const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? ', one address' : ''}`;
+  const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? route : ''}`;
   console.log(`\n${title}`);
   const results: Partial<Record<Subject['name'], Results>> = {};
   for (const subject of subjects) results[subject.name] = await measure(subject, options);
