@@ -350,6 +350,7 @@ function logIn(deps: SharedDeps, timeout: number, signal: AbortSignal | undefine
     const detail = `no member answered within ${timeout} ms: ${rotation.failureSummary}`;
     return new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail, cause });
   };
+  deps.connections.needBy(clock.now() + timeout);
   return retryLoop(deps, { timeout, signal, retryIf, onTimeout }, async (deadlineAt) => {
     const leftMs = (): number => Math.max(1, Math.ceil(deadlineAt - clock.now()));
     await withTimeout(clock, { timeout: leftMs(), signal }, deps.tokens.refresh());

@@ -46,6 +46,7 @@ export type {
 export type { GrantOptions, Lease, LeaseGrantOptions, Leases } from './api/lease.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
 export type { Status } from './api/status.js';
+export type { ConnectionTrace, DialReason, ReuseReason } from './core/connection-trace.js';
 export type { RequestTrace, WatchTrace, WorkTrace } from './api/tracing.js';
 export type { Codec } from './api/typed-values.js';
 export {

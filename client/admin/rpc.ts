@@ -222,7 +222,7 @@ export class AdminRpc {
 
   /** A call that names its endpoint may reach another cluster than the client's, so that tools can diagnose both. */
   #connectionTo(member: string, isNamed: boolean): Connection {
-    return isNamed ? this.#deps.connections.to(member) : this.#deps.connectionTo(member);
+    return isNamed ? this.#deps.connections.forCall(member) : this.#deps.connectionTo(member);
   }
 
   #send(call: Call, connection: Connection, timeoutMs: number): Promise<[CallStatus, Uint8Array | undefined]> {
@@ -272,6 +272,7 @@ export class AdminRpc {
     const { clock, authenticator } = this.#deps;
     if (!this.#needsLogin || authenticator === undefined) return;
     const timeout = this.#msUntil(deadlineAt);
+    this.#deps.connections.needBy(deadlineAt);
     await withTimeout(clock, { signal, timeout }, authenticator.login(endpoint), 'no response to the login');
     this.#needsLogin = false;
   }

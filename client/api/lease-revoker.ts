@@ -133,7 +133,8 @@ export class LeaseRevoker {
       await retryLoop(this.#deps, policy, () => this.#empty(lease, { signal }));
       await pause(this.#deps.clock, Math.max(0, this.#delayLeft(lease)), signal);
     }
-    await retryLoop(this.#deps, policy, () => this.revokeNow(lease.id, { signal }));
+    const request = { ...leaseRevoke(lease.id), isOptional: true };
+    await retryLoop(this.#deps, policy, () => this.#deps.caller.call(request, { signal }));
   }
 
   #delayLeft({ revocableAt }: EndedLease): number {

@@ -124,13 +124,19 @@ export class Authenticator implements Tokens {
       for (const connection of this.#requests.keys()) tried.add(connection);
       const attempts = [...tried].map((connection) => ({ connection, state: 'opening' as const }));
       const isLive = [...this.#requests.keys()].some((connection) => connections.isLive(connection));
-      const next = isLive ? undefined : connections.take({ attempts, startedAt, waitingSince: startedAt });
+      const next = isLive
+        ? undefined
+        : connections.take({ attempts, startedAt, waitingSince: startedAt, blocksCalls: true });
       timer.set(this.#clock.now() + (next === undefined ? HEARTBEAT_MS : PATIENCE_MS));
       // Only `#fetch` reports errors.
       if (next !== undefined)
-        void this.#request(next, true, candidates).then((one) => typeof one === 'string' && done.resolve(one));
+        void this.#request(next, true, candidates).then((result) => {
+          if (typeof result === 'string') done.resolve(result);
+          else if (result.code === 'AUTH_NOT_ENABLED') done.resolve(undefined);
+        });
     });
-    if (endpoint === undefined) timer.set(startedAt + PATIENCE_MS);
+    const firstCheckAt = Math.min(startedAt + PATIENCE_MS, connections.policy.calls.dueAt(startedAt, startedAt));
+    if (endpoint === undefined) timer.set(firstCheckAt);
     this.#fetch(preferred, endpoint, candidates).then(done.resolve, done.reject);
     const token = await done.promise.finally(() => timer.stop());
     if (token !== undefined) this.#metadata = { token };

@@ -33,11 +33,11 @@ export function createConnectivity(options: Options): Connectivity {
     transport.isSingleCluster === true
       ? undefined
       : new ClusterGuard({ ...options, rotation, connections, probe: (one) => probe({ tokens, auth }, one) });
-  const connectionTo = (address: string): Connection => {
-    const connection = connections.to(address);
-    // Unary calls and scans count as bulk data, because they also compete with keepalives for a member's stream limit.
-    connection.carried(Infinity);
-    return connections.guarded(connection);
-  };
+  const connectionTo = (address: string): Connection =>
+    connections.forCall(address, (connection) => {
+      // Unary calls and scans count as bulk data, because they also compete with keepalives for a member's stream limit.
+      connection.carried(Infinity);
+      return connections.guarded(connection);
+    });
   return { connections, rotation, connectionTo, authenticator, tokens, guard };
 }

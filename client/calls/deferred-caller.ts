@@ -6,10 +6,13 @@ import type { Timer } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { Request } from '../wire/request.js';
 import type { CallerOptions, CallOptions, ClientCaller, ClientState, Writes } from './caller.js';
+import type { ConnectionManager } from './failover/connection-manager.js';
 import { WAITING_MAX } from './pending-calls.js';
 import { canceled, waitAtMost } from './waiting.js';
 
-type DeferredOptions = Pick<CallerOptions, 'clock' | 'timeoutMs' | 'rotation' | 'stats'>;
+type DeferredOptions = Pick<CallerOptions, 'clock' | 'timeoutMs' | 'rotation' | 'stats'> & {
+  readonly connections: Pick<ConnectionManager, 'needBy'>;
+};
 
 /** A call that waits for the first connection. Both methods end the wait. */
 interface HeldCall {
@@ -139,6 +142,7 @@ export class DeferredCaller implements ClientCaller, Writes {
         },
       };
       this.#held.add(call);
+      this.#options.connections.needBy(deadlineAt);
     });
   }
 

@@ -1,10 +1,15 @@
 /**
  * Decides which connection a stream tries next, and when the client dials. `ConnectionManager` reports the events and
  * performs the steps. docs/adr/0048-one-connection-manager.md gives the reasons.
+ *
+ * The usual delays rest on guesses about why a connection is silent. One invariant limits the cost of a wrong guess:
+ * before the deadline of a lease, a call or `connect`, the client tries a fresh connection (`#deadline`).
  */
 import { HEARTBEAT_MS } from '#common/heartbeats.js';
 import type { Random } from '../lib/random.js';
 import { reconnectPauseMs, shortened } from './backoff.js';
+import type { DialReason, ReuseReason } from './connection-trace.js';
+import { CallDeadlines } from './dial-deadlines.js';
 import type { MemberRotation } from './member-rotation.js';
 
 /** The wait for a member that may only be slow. After the loss of a member, streams wait one heartbeat interval. */
@@ -49,6 +54,7 @@ export interface ConnectionFacts {
   readonly address: string;
   readonly health: Health;
   readonly hasLinks: boolean;
+  readonly dialedAt: number;
 }
 
 /** A link that does not serve its stream. */
@@ -68,23 +74,32 @@ export interface Search<C> {
   readonly hadHeartbeats?: boolean;
   /** Limits the delays of a stream that has a deadline. */
   readonly delayMsMax?: number | undefined;
+  /** When the stream's most urgent lease needs a fresh connection. */
+  readonly leaseDialAt?: number | undefined;
+  /** Whether the calls in `ConnectionPolicy.calls` wait for this search. */
+  readonly blocksCalls?: boolean | undefined;
   /** The open connections that have refused the stream, oldest first, and when they may be tried again. */
   readonly refusals?: { readonly connections: readonly C[]; readonly retryAt: number } | undefined;
   /** Orders the existing connections for this stream: lower is better, and Infinity excludes one. */
   rank?(this: void, connection: C): number;
 }
 
-interface Dial {
+interface Timing {
   readonly at: number;
+  readonly reason: DialReason;
+}
+
+export interface Dial extends Timing {
   readonly address: string;
   readonly cost: number;
 }
 
 /** A dial, or the use of an existing connection, at the monotonic time `at`. */
-type Step<C> = Dial | { readonly at: number; readonly connection: C };
+type Step<C> = Dial | { readonly at: number; readonly reason: ReuseReason; readonly connection: C };
 
 interface AddressState {
   failures: number;
+  dialedAt: number;
   /** When the address was last dialed or lost a connection, and the pause that follows. */
   triedAt: number;
   pauseMs: number;
@@ -93,11 +108,14 @@ interface AddressState {
 }
 
 export class ConnectionPolicy {
+  readonly calls = new CallDeadlines();
   readonly #members: MemberRotation;
   readonly #random: Random;
   readonly #addresses = new Map<string, AddressState>();
   /** The addresses behind which a member has become silent. */
   readonly #silent = new Set<string>();
+  /** The address that has closed a working connection, unless a refusal has since shown that a whole port was down. */
+  #crashedBehind: string | undefined;
   #intervalMs = HEARTBEAT_MS;
   #spent = 0;
   /** When a dial last used the budget. Unreachable advertised addresses must not delay the dials of the endpoints. */
@@ -151,7 +169,13 @@ export class ConnectionPolicy {
     state.isRefusing = false;
   }
 
-  lost(address: string, hasServed: boolean, now: number): void {
+  lost(
+    { address, hasServed, dialedAt, phase }: ConnectionFacts & { hasServed: boolean; phase: string },
+    now: number,
+  ): void {
+    const wasRefused = phase === 'closed' && now - dialedAt < PATIENCE_MS;
+    if (hasServed) this.#crashedBehind = address;
+    else if (wasRefused && this.#members.configured.includes(address)) this.#crashedBehind = undefined;
     const state = this.#stateOf(address);
     state.failures += 1;
     state.triedAt = now;
@@ -160,8 +184,9 @@ export class ConnectionPolicy {
     this.#recoveredAt = Infinity;
   }
 
-  dialed({ address, cost }: Omit<Dial, 'at'>, now: number): void {
-    Object.assign(this.#stateOf(address), { triedAt: now, pauseMs: 0 });
+  dialed({ address, cost, reason }: Omit<Dial, 'at'>, now: number): void {
+    Object.assign(this.#stateOf(address), { dialedAt: now, triedAt: now, pauseMs: 0 });
+    if (reason === 'call-deadline') this.calls.dialed(now);
     this.#lastDialed = address;
     this.#jitter = this.#random.below(1_000) / 1_000;
     if (cost === 0) return;
@@ -184,19 +209,55 @@ export class ConnectionPolicy {
       .filter((one) => isUntried(one) && isOffered(one) && !refusing.includes(one))
       .sort((a, b) => rank(a) - rank(b) || byHealth(a, b));
     const waitedAt = search.waitingSince + this.#stepMs(search);
+    // While an endpoint accepts connections, a deadline must not depend on advertised addresses, which may be unreachable.
+    const { configured } = this.#members;
+    const targets = attempts.some(({ connection }) => configured.includes(connection.address)) ? configured : addresses;
+    const deadline = this.#deadline(search, targets, connections, now);
     if (existing !== undefined) {
       const live = attempts.filter(({ state, connection }) => state !== 'silent' && !isDialing(connection));
       const spreadMs = live.length === 0 || existing.health === 'serving' ? 0 : this.#spreadMsFor(search);
       const at = live.some(({ state }) => state === 'opening') ? waitedAt : now;
-      return { connection: existing, at: Math.max(at, search.waitingSince + spreadMs) };
+      const usualAt = Math.max(at, search.waitingSince + spreadMs);
+      return { connection: existing, reason: 'untried', at: Math.min(usualAt, deadline?.at ?? Infinity) };
     }
-    const steps: Step<C>[] = this.#dials(search, addresses, connections, refusing.length > 0);
+    const dials = this.#dials(search, addresses, connections, refusing.length > 0);
+    const steps: Step<C>[] = [...dials];
+    const preferred = dials.find(({ address }) => targets.includes(address));
+    if (deadline !== undefined && preferred !== undefined) steps.push({ ...preferred, ...deadline });
     if (refusing[0] !== undefined)
       steps.push({
         connection: refusing[0],
+        reason: 'stream-refused',
         at: Math.max(unanswered.length > 0 ? waitedAt : now, refusals?.retryAt ?? now),
       });
     return steps.sort((a, b) => Math.max(a.at, now) - Math.max(b.at, now))[0];
+  }
+
+  /** Returns when a deadline needs a dial to one of `targets`, whatever the usual delays are. */
+  #deadline(
+    search: Search<ConnectionFacts>,
+    targets: readonly string[],
+    all: readonly ConnectionFacts[],
+    now: number,
+  ): Timing | undefined {
+    const { attempts, startedAt, blocksCalls, leaseDialAt = Infinity, delayMsMax = Infinity } = search;
+    // No connection can succeed in an outage, and the open streams report its end.
+    if (this.#isOutage(attempts)) return undefined;
+    const dialedAt = Math.max(...targets.map((address) => this.#stateOf(address).dialedAt));
+    // A healthy member gets the time to respond to the latest attempt.
+    const earliestAt = Math.max(dialedAt, startedAt) + Math.min(HEARTBEAT_MS, delayMsMax);
+    const dueAt = blocksCalls === true ? this.calls.dueAt(dialedAt, now) : leaseDialAt;
+    if (dueAt === Infinity) return undefined;
+    if (dueAt > dialedAt)
+      return { reason: blocksCalls === true ? 'call-deadline' : 'lease-deadline', at: Math.max(dueAt, earliestAt) };
+    // Until its health check fails, a load balancer keeps choosing a crashed member, and holds those connections.
+    const mayBeHeld = (one: ConnectionFacts): boolean => isDialing(one) && one.address === this.#crashedBehind;
+    const fresh = all.filter(
+      (one) => one.dialedAt >= dueAt && one.health !== 'unusable' && targets.includes(one.address),
+    );
+    return attempts.length > 0 && fresh.every(mayBeHeld)
+      ? { reason: 'lease-retry', at: dialedAt + delayMsMax }
+      : undefined;
   }
 
   /** Returns the configured endpoints, and the advertised addresses if no endpoint leads to a serving member. */
@@ -223,25 +284,31 @@ export class ConnectionPolicy {
     const hasMember =
       wasRefused || handshakes.length > 0 || attempts.some(({ state }) => state !== 'opening' && state !== 'silent');
     const cost = handshakes.length > 0 || this.#isOutage(attempts) ? UNLIKELY_COST : 1;
-    const freeAt = attempts.length === 0 ? (refusals?.retryAt ?? -Infinity) : waitingSince + this.#stepMs(search);
     // A second connection would only queue up behind the first one's DNS lookup.
     const open = addresses.filter(
       (address) => !all.some((one) => one.address === address && one.health === 'resolving'),
     );
-    return this.#ordered(open, all, search.startedAt).map((address) => {
+    return this.#ordered(open, all, search.startedAt).map((address): Dial => {
       const { triedAt, pauseMs, isRefusing } = this.#stateOf(address);
       const isEndpoint = configured.includes(address);
       const isVacant = !all.some((one) => one.address === address && isDialing(one));
       // A new client's endpoints may be stale, so its delay before a further endpoint does not grow.
       const counted =
         isEndpoint && isVacant && search.hadHeartbeats !== true ? Math.min(1, handshakes.length) : handshakes.length;
-      const paidAt =
-        Math.max(waitingSince, this.#spentAt[isEndpoint ? 'endpoint' : 'any']) + this.#dialDelayMs(search, counted);
       // The addresses of one kind share the rate of retries.
       const retryAt = triedAt + shortened(pauseMs, delayMsMax) * (isEndpoint ? configured : advertised).length;
-      if (hasMember || (attempts.length > 0 && !(isRefusing && isVacant)))
-        return { address, cost, at: Math.max(paidAt, retryAt) };
-      return { address, cost: 0, at: Math.max(attempts.length === 0 ? freeAt : Math.min(freeAt, paidAt), retryAt) };
+      const dial = (reason: DialReason, at: number, paid = 0): Dial => ({
+        address,
+        reason,
+        cost: paid,
+        at: Math.max(at, retryAt),
+      });
+      if (!hasMember && attempts.length === 0) return dial('no-connection', refusals?.retryAt ?? -Infinity);
+      const { reason, delayMs } = this.#dialDelay(search, counted);
+      const paidAt = Math.max(waitingSince, this.#spentAt[isEndpoint ? 'endpoint' : 'any']) + delayMs;
+      if (isRefusing && isVacant && !hasMember)
+        return dial('address-refused', Math.min(waitingSince + this.#stepMs(search), paidAt));
+      return dial(reason, paidAt, cost);
     });
   }
 
@@ -270,22 +337,27 @@ export class ConnectionPolicy {
     return Math.min(PATIENCE_MS, delayMsMax, hadHeartbeats === true ? this.#intervalMs : Infinity);
   }
 
-  /** Returns the delay of a dial beside other connections. */
-  #dialDelayMs(search: Search<ConnectionFacts>, handshakes: number): number {
+  /** Returns the reason and the delay of a dial beside other connections. */
+  #dialDelay(search: Search<ConnectionFacts>, handshakes: number): { reason: DialReason; delayMs: number } {
     const { attempts, delayMsMax = Infinity } = search;
     const jittered = (ms: number): number => ms * (1 - this.#jitter / 4);
     if (handshakes > 0) {
       const factor = Math.min(GROWTH ** (handshakes - 1), HANDSHAKE_GROWTH_MAX);
       const usualMs = handshakes < HANDSHAKES_USUAL ? PATIENCE_MS * factor : DELAY_MS_MAX;
       // With more clients, the queue is longer, and a further dial of each also adds more to it.
-      return jittered((this.#intervalMs / HEARTBEAT_MS) ** 2 * Math.min(usualMs, delayMsMax * factor));
+      const crowding = (this.#intervalMs / HEARTBEAT_MS) ** 2;
+      return { reason: 'slow-handshake', delayMs: jittered(crowding * Math.min(usualMs, delayMsMax * factor)) };
     }
-    const delayMs = Math.min(DELAY_MS_MAX, this.#stepMs(search) * GROWTH ** Math.max(0, this.#spent - DIAL_BUDGET));
-    if (this.#isOutage(attempts))
-      return Math.max(this.spreadMs, jittered(Math.min(DELAY_MS_MAX, UNLIKELY_COST * delayMs)));
+    const stepMs = this.#stepMs(search);
+    const backoffMs = Math.min(DELAY_MS_MAX, stepMs * GROWTH ** Math.max(0, this.#spent - DIAL_BUDGET));
+    if (this.#isOutage(attempts)) {
+      const outageMs = Math.min(DELAY_MS_MAX, UNLIKELY_COST * backoffMs);
+      return { reason: 'outage', delayMs: Math.max(this.spreadMs, jittered(outageMs)) };
+    }
     if (this.#spent > 0 || attempts.some(({ state }) => state === 'opening'))
-      return Math.min(delayMsMax, Math.max(this.#stepMs(search), jittered(delayMs)));
-    return attempts.some(({ state }) => state === 'silent') ? 0 : this.#spreadMsFor(search);
+      return { reason: 'still-searching', delayMs: Math.min(delayMsMax, Math.max(stepMs, jittered(backoffMs))) };
+    if (attempts.some(({ state }) => state === 'silent')) return { reason: 'member-silent', delayMs: 0 };
+    return { reason: 'member-not-serving', delayMs: this.#spreadMsFor(search) };
   }
 
   /** Returns whether a majority of the members responds without serving. Every quorum includes one of them. */
@@ -295,7 +367,13 @@ export class ConnectionPolicy {
   }
 
   #stateOf(address: string): AddressState {
-    const state = this.#addresses.get(address) ?? { failures: 0, triedAt: -Infinity, pauseMs: 0, isRefusing: false };
+    const state = this.#addresses.get(address) ?? {
+      failures: 0,
+      dialedAt: -Infinity,
+      triedAt: -Infinity,
+      pauseMs: 0,
+      isRefusing: false,
+    };
     if (this.#addresses.size > ADDRESSES_MAX) this.#addresses.clear();
     this.#addresses.set(address, state);
     return state;

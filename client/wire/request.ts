@@ -59,7 +59,7 @@ export interface Request<Result> {
   readonly decode: (reader: ResponseReader) => Result;
   /** Marks a long poll that no caller is waiting for, such as one for the loss of a lock. Other requests go first. */
   readonly isLowPriority?: boolean;
-  /** Marks a cleanup whose failure is harmless, so that a closing session need not stay open for its retries. */
+  /** Marks a cleanup whose failure is harmless. It causes no dial, and a closing session does not wait for its retries. */
   readonly isOptional?: boolean;
   /** Marks a request that members before release 0.4.0 would misread. It fails with UNIMPLEMENTED instead. */
   readonly needsLevel7?: boolean;

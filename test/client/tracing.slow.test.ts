@@ -14,6 +14,7 @@ import {
   type HistoryChange,
   put,
   type RequestTrace,
+  type ConnectionTrace,
   type WatchTrace,
   type WorkTrace,
 } from '../../client/index.js';
@@ -232,6 +233,7 @@ it('the tracing guide lists every field of every diagnostics channel', async () 
   expect(Object.fromEntries(listed)).toEqual({
     'quorate:request': fieldsOf(request),
     'quorate:retry': fieldsOf(retry),
+    'quorate:connection': fieldsOf({ kind: 'dial', address: '', reason: 'outage' } satisfies ConnectionTrace),
     'quorate:drop': [],
     'quorate:grant': fieldsOf(grant),
     'quorate:lease': fieldsOf(lease),

@@ -1,11 +1,26 @@
 /** Owns all connections of a client, and gives them to the streams that search for a member, as ConnectionPolicy decides. */
-import { byHealth, ConnectionPolicy, isDialing, PATIENCE_MS, type Search } from '../../core/connection-policy.js';
+import { channel } from 'node:diagnostics_channel';
+import {
+  byHealth,
+  ConnectionPolicy,
+  type Dial,
+  isDialing,
+  PATIENCE_MS,
+  type Search,
+} from '../../core/connection-policy.js';
+import type { ConnectionTrace } from '../../core/connection-trace.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 import type { Connection, Transport } from '../../transport/transport.js';
 import { ManagedConnection } from './managed-connection.js';
 import { PatientTimer } from './patient-timer.js';
+import { UnaryDials } from './unary-dials.js';
+
+/** Calls share a failed connection until it has this age, so that their retries do not dial once each. */
+const REPLACE_AFTER_MS = 500;
+
+const steps = channel('quorate:connection');
 
 /** A stream that needs a connection. */
 export interface Seeker {
@@ -31,6 +46,7 @@ export class ConnectionManager {
   readonly guarded: (connection: ManagedConnection) => Connection;
   readonly #options: ConnectionManagerOptions;
   readonly #timer: PatientTimer;
+  readonly #unaryDials: UnaryDials;
   readonly #seekers = new Set<Seeker>();
   /** The last event of each connection, because all streams of a connection report the same event. */
   readonly #reported = new WeakMap<ManagedConnection, 'succeeded' | 'lost'>();
@@ -45,6 +61,9 @@ export class ConnectionManager {
     this.guarded = options.guarded ?? ((connection) => connection);
     this.policy = new ConnectionPolicy(options.rotation, options.random);
     this.#timer = new PatientTimer(options.clock, () => this.#serveAll());
+    this.#unaryDials = new UnaryDials(options.clock, (address) =>
+      this.#dial({ address, cost: 0, reason: 'call-deadline' }),
+    );
   }
 
   /** Whether no stream lacks a serving member, so that the client may dial for an optimization or a probe. */
@@ -61,11 +80,30 @@ export class ConnectionManager {
 
   /** Returns the best connection to `address`, for a call that has chosen its member. */
   to(address: string): ManagedConnection {
+    // The transport would redial a failed connection by itself, and fail every call for as long as that dial hangs.
+    for (const one of this.#connections)
+      if (
+        one.address === address &&
+        one.phase === 'closed' &&
+        this.#options.clock.now() - one.dialedAt >= REPLACE_AFTER_MS
+      )
+        one.retire();
     const open = this.#openTo(address);
     const best = open.find((one) => !one.isSuspect || one.phase !== 'handshaking');
     // Behind a load balancer, a stalled handshake may have reached a frozen member. The oldest one is left to finish.
     if (best === undefined) for (const one of open.slice(1)) if (one.calls === 0) one.retire();
-    return best ?? this.#dial(address, 0);
+    return best ?? this.#dial({ address, cost: 0, reason: 'chosen-address' });
+  }
+
+  /** Like `to`, but a unary call also tries a fresh connection before its deadline. `wrap` prepares either connection. */
+  forCall(address: string, wrap = (connection: ManagedConnection): Connection => connection): Connection {
+    return this.#unaryDials.movable(this.to(address), wrap);
+  }
+
+  /** Records the deadline of a call that waits for the session or for a login. */
+  needBy(deadlineAt: number): void {
+    if (this.policy.calls.add(deadlineAt, this.#options.clock.now()))
+      for (const seeker of this.#seekers) this.update(seeker);
   }
 
   /** Returns whether a call on `connection` has reached a member that is not known to be bad. */
@@ -78,7 +116,10 @@ export class ConnectionManager {
     const now = this.#options.clock.now();
     const step = search && this.policy.next(search, this.#connections, now);
     if (step === undefined || step.at > now) return undefined;
-    return 'connection' in step ? step.connection : this.#dial(step.address, step.cost);
+    if (!('connection' in step)) return this.#dial(step);
+    if (steps.hasSubscribers)
+      steps.publish({ kind: 'reuse', address: step.connection.address, reason: step.reason } satisfies ConnectionTrace);
+    return step.connection;
   }
 
   /** Schedules the next step for `seeker`, whose search may have started, changed or ended. */
@@ -104,7 +145,7 @@ export class ConnectionManager {
       // A connection outlives its streams' timeouts while it waits for DNS.
       if (connection.phase !== 'resolving') this.#reported.set(connection, 'lost');
       this.rotation.failed(connection.address, reason);
-      this.policy.lost(connection.address, connection.hasServed, this.#options.clock.now());
+      this.policy.lost(connection, this.#options.clock.now());
     }
     connection.retire();
   }
@@ -132,7 +173,7 @@ export class ConnectionManager {
     for (const seeker of all) this.update(seeker);
   }
 
-  #dial(address: string, cost: number): ManagedConnection {
+  #dial({ address, cost, reason }: Omit<Dial, 'at'>): ManagedConnection {
     const { transport, clock } = this.#options;
     const connection = new ManagedConnection(
       address,
@@ -148,9 +189,10 @@ export class ConnectionManager {
     );
     this.#connections = [...this.#connections, connection];
     this.rotation.dialed.add(address);
-    this.policy.dialed({ address, cost }, clock.now());
+    this.policy.dialed({ address, cost, reason }, connection.dialedAt);
     // A retry can still arrive after `close`. Give it a closed connection, so that it fails.
     if (this.#isClosed) this.#close(connection);
+    else if (steps.hasSubscribers) steps.publish({ kind: 'dial', address, reason } satisfies ConnectionTrace);
     return connection;
   }
 

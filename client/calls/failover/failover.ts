@@ -52,6 +52,8 @@ export interface FailoverHooks<Owner> {
   readonly metadata?: Metadata | undefined;
   readonly priority?: Seeker['priority'];
   readonly rank?: Search<ManagedConnection>['rank'];
+  /** See `Search.blocksCalls`. */
+  readonly blocksCalls?: boolean;
   /** Creates the reader of a new link. */
   create(link: Link): Owner;
   /** Called when a new link is among `all`. */
@@ -66,6 +68,8 @@ export interface FailoverHooks<Owner> {
   onLoginFailed?(error: QuorateError): void;
   /** Returns a limit for the delay before the next link, for a stream that has a deadline of its own. */
   delayMsMax?(hasLinks: boolean): number;
+  /** See `Search.leaseDialAt`. */
+  leaseDialAt?(): number | undefined;
 }
 
 export class Failover<Owner extends LinkOwner> implements Seeker {
@@ -159,6 +163,8 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
       waitingSince: attempts.reduce((latest, link) => Math.max(latest, link.progressAt), this.#startedAt),
       hadHeartbeats: this.#hadHeartbeats,
       delayMsMax: this.#hooks.delayMsMax?.(attempts.length > 0),
+      leaseDialAt: this.#hooks.leaseDialAt?.(),
+      blocksCalls: this.#hooks.blocksCalls,
       refusals: this.#refusals,
       rank: this.#hooks.rank ?? (() => 0),
     };
@@ -294,8 +300,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
   #switchTo(next: Owner): void {
     const left = this.#current?.link;
     const reason = left && PROBLEMS[left.state];
-    if (left?.state === 'silent') left.connection.retire();
-    else if (left !== undefined && reason !== undefined) left.connection.isSuspect = true;
+    left?.connection.left(left.state);
     this.#remove(this.#current);
     this.#current = next;
     this.#wanted = undefined;

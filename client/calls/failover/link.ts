@@ -116,7 +116,7 @@ export class Link {
     });
     this.#isReceiving();
     connection.report(undefined, 'opening', undefined);
-    if (method === KEEP_ALIVE) connection.bulkListeners.add(this.#reportChange);
+    if (method === KEEP_ALIVE) connection.onBulk(this.#reportChange);
   }
 
   get state(): LinkState {
@@ -183,7 +183,7 @@ export class Link {
     this.#isClosed = true;
     this.#checkTimer.stop();
     this.#overdueTimer.stop();
-    this.connection.bulkListeners.delete(this.#reportChange);
+    this.connection.offBulk(this.#reportChange);
     this.connection.report(this.#reported, undefined, this.#heartbeat);
     if (this.reader?.onClosed === undefined) this.cancel();
     else this.reader.onClosed();
@@ -215,7 +215,7 @@ export class Link {
     const gapMs = Math.min(now - this.#unansweredAt, heartbeat?.intervalMs ?? 0);
     this.#unansweredMs = isUnanswered ? this.#unansweredMs + Math.max(0, gapMs) : 0;
     this.#unansweredAt = isUnanswered ? now : Infinity;
-    if (heartbeat === undefined) this.connection.hasServed = true;
+    if (heartbeat === undefined) this.connection.served();
     else if (heartbeat.intervalMs !== this.#heartbeat?.intervalMs)
       this.connection.report(this.#reported, this.#reported, heartbeat);
     this.#heartbeat = heartbeat ?? this.#heartbeat;

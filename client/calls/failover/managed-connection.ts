@@ -33,30 +33,59 @@ export interface ConnectionHooks {
 
 export class ManagedConnection implements Connection, ConnectionFacts {
   readonly address: string;
-  /** Called once when the connection starts to carry bulk data. */
-  readonly bulkListeners = new Set<() => void>();
-  /** The member of the latest heartbeat. */
-  memberId: bigint | undefined;
-  /** Whether a link has received a response from the client's cluster. */
-  hasServed = false;
-  hasBulk = false;
-  isRetired = false;
-  /** Whether the last link or call has ended without a timely response. */
-  isSuspect = false;
-  calls = 0;
-  /** The part of `bytesReceived` that complete messages account for, at most. */
-  deliveredBytes = 0;
+  readonly dialedAt: number;
   readonly #inner: Connection;
   readonly #hooks: ConnectionHooks;
   /** The number of links in each state that has any. */
   readonly #links = new Map<LinkState, number>();
+  readonly #bulkListeners = new Set<() => void>();
+  #memberId: bigint | undefined;
+  #hasServed = false;
+  #hasBulk = false;
+  #isRetired = false;
+  #isSuspect = false;
+  #calls = 0;
+  #deliveredBytes = 0;
   #hasResponded = false;
   #recent = { bytes: 0, since: -Infinity };
 
   constructor(address: string, inner: Connection, hooks: ConnectionHooks) {
     this.address = address;
+    this.dialedAt = hooks.clock.now();
     this.#inner = inner;
     this.#hooks = hooks;
+  }
+
+  /** The member of the latest heartbeat. */
+  get memberId(): bigint | undefined {
+    return this.#memberId;
+  }
+
+  /** Whether a link has received a response from the client's cluster. */
+  get hasServed(): boolean {
+    return this.#hasServed;
+  }
+
+  get hasBulk(): boolean {
+    return this.#hasBulk;
+  }
+
+  get isRetired(): boolean {
+    return this.#isRetired;
+  }
+
+  /** Whether the last link or call has ended without a timely response. */
+  get isSuspect(): boolean {
+    return this.#isSuspect;
+  }
+
+  get calls(): number {
+    return this.#calls;
+  }
+
+  /** The part of `bytesReceived` that complete messages account for, at most. */
+  get deliveredBytes(): number {
+    return this.#deliveredBytes;
   }
 
   get bytesReceived(): number {
@@ -69,12 +98,18 @@ export class ManagedConnection implements Connection, ConnectionFacts {
     return this.#inner.phase ?? (this.#hasResponded || this.bytesReceived > 0 ? 'established' : 'connecting');
   }
 
+  /** Whether the transport reports a dial in progress, so that no request has been sent on it. */
+  get isOpening(): boolean {
+    const { phase } = this.#inner;
+    return phase !== undefined && phase !== 'established' && phase !== 'closed';
+  }
+
   get health(): Health {
     const { phase } = this;
-    if (this.isRetired || phase === 'closed' || this.#links.has('silent')) return 'unusable';
+    if (this.#isRetired || phase === 'closed' || this.#links.has('silent')) return 'unusable';
     if (phase !== 'established') return phase;
-    if (!this.#hasResponded && this.calls > 0) return 'handshaking';
-    if (this.isSuspect || FAILING_STATES.some((state) => this.#links.has(state))) return 'failing';
+    if (!this.#hasResponded && this.#calls > 0) return 'handshaking';
+    if (this.#isSuspect || FAILING_STATES.some((state) => this.#links.has(state))) return 'failing';
     return this.#links.has('serving') || this.#links.has('congested') ? 'serving' : 'idle';
   }
 
@@ -87,19 +122,39 @@ export class ManagedConnection implements Connection, ConnectionFacts {
     const before = this.health;
     if (from !== undefined) this.#count(from, -1);
     if (to !== undefined) this.#count(to, 1);
-    this.memberId = heartbeat?.memberId ?? this.memberId;
+    this.#memberId = heartbeat?.memberId ?? this.#memberId;
     this.#hooks.onLink(to ?? from ?? 'opening', heartbeat);
     if (this.health !== before) this.#hooks.onChange();
   }
 
+  /** Records that a link has received a response. */
+  served(): void {
+    this.#hasServed = true;
+  }
+
+  /** Records that a stream has moved to a better connection from a link in `state`. */
+  left(state: LinkState): void {
+    if (state === 'silent') this.retire();
+    else if (state !== 'serving' && state !== 'congested') this.#isSuspect = true;
+  }
+
+  /** Calls `listener` once when the connection starts to carry bulk data. */
+  onBulk(listener: () => void): void {
+    this.#bulkListeners.add(listener);
+  }
+
+  offBulk(listener: () => void): void {
+    this.#bulkListeners.delete(listener);
+  }
+
   /** Counts bytes in either direction. */
   carried(bytes: number): void {
-    if (this.hasBulk) return;
+    if (this.#hasBulk) return;
     const now = this.#hooks.clock.now();
     if (now - this.#recent.since >= PATIENCE_MS) this.#recent = { bytes: 0, since: now };
     this.#recent.bytes += bytes;
-    this.hasBulk = this.#recent.bytes >= BULK_BYTES;
-    if (this.hasBulk) for (const listener of [...this.bulkListeners]) listener();
+    this.#hasBulk = this.#recent.bytes >= BULK_BYTES;
+    if (this.#hasBulk) for (const listener of [...this.#bulkListeners]) listener();
   }
 
   /** Returns whether `status` has ended the connection, as opposed to one call that a member or proxy has refused. */
@@ -116,8 +171,8 @@ export class ManagedConnection implements Connection, ConnectionFacts {
       if (!isUnanswered(status)) this.#received(response?.length ?? 0);
       const isStalled = STALLED_STATUSES.has(status.name) && clock.now() >= stalledAt;
       // Heartbeats show more about the member than a slow call does.
-      if (isStalled && status.wasSent && (this.health !== 'serving' || this.memberId === undefined)) this.retire();
-      else this.isSuspect ||= isStalled;
+      if (isStalled && status.wasSent && (this.health !== 'serving' || this.#memberId === undefined)) this.retire();
+      else this.#isSuspect ||= isStalled;
       done(status, response);
       release();
     });
@@ -141,22 +196,22 @@ export class ManagedConnection implements Connection, ConnectionFacts {
   /** Gives later calls another connection, and closes this one after its last call. */
   retire(): void {
     // A new connection would only queue another DNS lookup behind the slow one.
-    if (this.isRetired || this.phase === 'resolving') return;
-    this.isRetired = true;
+    if (this.#isRetired || this.phase === 'resolving') return;
+    this.#isRetired = true;
     this.#hooks.onChange();
   }
 
   /** Keeps the connection open, even if it is retired, until the returned function is called. */
   hold(): () => void {
-    this.calls += 1;
+    this.#calls += 1;
     return () => {
-      this.calls -= 1;
-      if (this.calls === 0) this.#hooks.onChange();
+      this.#calls -= 1;
+      if (this.#calls === 0) this.#hooks.onChange();
     };
   }
 
   close(): void {
-    this.isRetired = true;
+    this.#isRetired = true;
     this.#inner.close();
   }
 
@@ -167,8 +222,8 @@ export class ManagedConnection implements Connection, ConnectionFacts {
   }
 
   #received(bytes: number, mayBeBulk = true): void {
-    [this.#hasResponded, this.isSuspect] = [true, false];
-    this.deliveredBytes += bytes * (1 + FRAMING_SHARE) + FRAMING_BYTES;
+    [this.#hasResponded, this.#isSuspect] = [true, false];
+    this.#deliveredBytes += bytes * (1 + FRAMING_SHARE) + FRAMING_BYTES;
     if (mayBeBulk) this.carried(bytes);
   }
 }

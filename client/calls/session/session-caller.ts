@@ -78,6 +78,7 @@ export class SessionCaller implements Caller {
   #backoffTimer: Timer | undefined;
   /** Why the last login has failed, until the session is connected again. */
   #loginError: QuorateError | undefined;
+  #isServed = false;
   #isFlushDue = false;
   #isSending = false;
   #isClosed = false;
@@ -105,6 +106,7 @@ export class SessionCaller implements Caller {
     });
     this.#failover = new Failover(options, {
       method: EXCHANGE,
+      blocksCalls: true,
       create: (link) => this.#createExchange(link),
       onSwitch: (exchange, left) => {
         if (left !== undefined) this.#reportLoss(left.member, left.reason, true);
@@ -112,6 +114,7 @@ export class SessionCaller implements Caller {
       },
       onEnd: ({ link }, end, wasCurrent) => this.#onEnd(link, end, wasCurrent),
       onChange: () => {
+        this.#reportDeadlines();
         this.#readBalancer.hedge(this.#failover.all, () => this.#ledger.pendingEntries());
         const [only, other] = this.#failover.all;
         if (only?.link.state === 'serving' && only.link.isReady && other === undefined)
@@ -145,6 +148,7 @@ export class SessionCaller implements Caller {
       opening.reject(new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail }));
     }, leftMs);
     this.#detected = opening;
+    this.#options.connections.needBy(this.#clock.now() + leftMs);
     this.#failover.start();
     try {
       return await opening.promise;
@@ -180,8 +184,19 @@ export class SessionCaller implements Caller {
   #submit(call: PendingCall): void {
     call.giveUp = () => this.#ledger.giveUp(call, this.state === 'connected' && !this.#pending.isClosing);
     this.#ledger.submit(call);
+    if (!this.#isServed && !call.isOptional) this.#options.connections.needBy(call.deadlineAt);
     if (!call.isWrite) this.#readBalancer.hedge(this.#failover.all, () => [call]);
     this.#flushSoon();
+  }
+
+  /** The connection policy knows the calls' deadlines only while the session has no serving member. */
+  #reportDeadlines(): void {
+    const { connections } = this.#options;
+    const isServed = this.#failover.state === 'connected';
+    if (isServed === this.#isServed) return;
+    this.#isServed = isServed;
+    if (isServed) connections.policy.calls.clear();
+    else for (const call of this.#ledger.pendingEntries()) if (!call.isOptional) connections.needBy(call.deadlineAt);
   }
 
   async close(timeoutMs: number): Promise<void> {

@@ -1,4 +1,5 @@
 /** The client's state of one lease that a LeaseKeeper renews. */
+import { freshDialAt } from '../../core/dial-deadlines.js';
 import type { LeaseId } from '../../core/ids.js';
 import { type BindingFields, LeaseBinding } from '../../core/lease-binding.js';
 import { LeaseDeadline, type LeaseState, type Moment, momentOf } from '../../core/lease-deadline.js';
@@ -116,6 +117,16 @@ export class KeptLease implements HeldLease {
     if (this.isDisconnected) return Math.min(this.ttlMs / 12, (this.binding?.graceMs ?? Infinity) / 3);
     // Timers of Node.js can fire a millisecond early.
     return this.#clock.now() + 2 >= this.#deadline.renewAt + this.responseTimeoutMs ? this.ttlMs / 12 : Infinity;
+  }
+
+  get lostAt(): number {
+    return this.#deadline.lostAt;
+  }
+
+  /** When the lease needs a fresh connection, if no stream has renewed it by then. */
+  get dialAt(): number {
+    const since = this.#deadline.disconnectedAt ?? this.#acknowledged;
+    return freshDialAt(this.lostAt, this.lostAt - since.now);
   }
 
   /** Starts the timers after a grant or a renewal. */

@@ -95,6 +95,12 @@ export class LeaseKeeper implements Keeper<KeptLease> {
         if (!hasLinks && [...this.#bound].some((lease) => lease.isDisconnected)) return GRACE_RETRY_MS;
         return this.leases.reduce((least, lease) => Math.min(least, lease.retryMsMax), Infinity);
       },
+      // The other leases share the dial of the lease that expires first.
+      leaseDialAt: () => {
+        let first: KeptLease | undefined;
+        for (const lease of this.#leases.values()) if (lease.lostAt < (first?.lostAt ?? Infinity)) first = lease;
+        return first?.dialAt;
+      },
     });
   }
 

@@ -20,6 +20,8 @@ export interface RenewalStreamsHooks extends RenewalHooks {
   onChange(): void;
   /** See `FailoverHooks.delayMsMax`. */
   delayMsMax(hasLinks: boolean): number;
+  /** See `Search.leaseDialAt`. */
+  leaseDialAt(): number | undefined;
 }
 
 export class RenewalStreams {
@@ -99,6 +101,7 @@ export class RenewalStreams {
         hooks.onChange();
       },
       delayMsMax: (hasLinks) => hooks.delayMsMax(hasLinks),
+      leaseDialAt: () => (isSpare ? undefined : hooks.leaseDialAt()),
     });
     return failover;
   }

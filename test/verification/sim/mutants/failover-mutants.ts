@@ -33,9 +33,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     name: 'failover reuses the connection',
     focus: failoverWith('cut', 'follower'),
     hazard: 'Behind one address, each new stream reaches the bad member again.',
-    replacements: [
-      { file: MANAGER, find: ': this.#dial(step.address, step.cost)', replace: ': this.to(step.address)' },
-    ],
+    replacements: [{ file: MANAGER, find: 'return this.#dial(step)', replace: 'return this.to(step.address)' }],
   },
   {
     name: 'failover waits for each dial',
@@ -163,7 +161,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       {
         file: 'client/calls/authenticator.ts',
-        find: 'if (endpoint === undefined) timer.set(startedAt + PATIENCE_MS);',
+        find: 'if (endpoint === undefined) timer.set(firstCheckAt);',
         replace: '',
       },
     ],
