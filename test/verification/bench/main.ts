@@ -13,7 +13,7 @@
  *                           [--fault killed,frozen,vanished,cut,cut-inbound,cut-outbound,slow-disk,hung-disk,vanished-tls]
  * npm run bench -- fleet|idle [--clients 1000] [--only quorate|etcd] [--login off,on] [--route list, also address,haproxy-tcp]
  *                             [--part start,idle,kill,rolling,restart,proxy, also kill-follower,freeze-leader,freeze-follower]
- *                             [--seconds 10, for idle] [--ttl 10, in seconds] [--baseline CHECKOUT]
+ *                             [--seconds 10, for idle] [--ttl 10, in seconds] [--plaintext] [--baseline CHECKOUT]
  * npm run bench -- disconnect [--rounds 5] [--grace MS] [--clients 50] [--member leader|follower] [--route list,address]
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
@@ -108,6 +108,7 @@ const { positionals, values } = parseArgs({
     route: { type: 'string' },
     clients: { type: 'string' },
     login: { type: 'string' },
+    plaintext: { type: 'boolean' },
     ttl: { type: 'string' },
     grace: { type: 'string' },
     baseline: { type: 'string' },
@@ -272,6 +273,7 @@ async function fleet(): Promise<void> {
   const options = {
     clients: positive('clients', values.clients ?? '1000'),
     parts: chosen('part', values.part ?? 'start,idle,kill,rolling,restart,proxy', FLEET_PARTS),
+    hasTls: values.plaintext !== true,
     ttlSeconds: positive('ttl', values.ttl ?? '10'),
     idleSeconds: positive('seconds', values.seconds ?? '10'),
     nodeArgs,

@@ -25,6 +25,8 @@ export interface FleetSettings {
   readonly subject: Subject;
   readonly clients: number;
   readonly hasLogin: boolean;
+  /** Whether the clients use TLS. The peers always do. */
+  readonly hasTls: boolean;
   readonly hasProxy: boolean;
   /** Whether the proxy is HAProxy instead of the benchmark's own. */
   readonly usesHaproxy: boolean;
@@ -51,7 +53,8 @@ export class Fleet {
 
   /** Runs `use` on a new cluster, whose clients have not started yet. */
   static async run(settings: FleetSettings, use: (fleet: Fleet) => Promise<void>): Promise<void> {
-    const { subject, hasLogin, hasProxy, nodeArgs } = settings;
+    const { subject, hasLogin, hasProxy, hasTls, nodeArgs } = settings;
+    const scheme = hasTls ? 'https' : 'http';
     const authority = new Authority();
     const [, { cert, key }] = [authority.issue('member'), authority.issue('client')];
     const [port, memberPorts] = [await freePort(), [await freePort(), await freePort(), await freePort()]];
@@ -59,15 +62,15 @@ export class Fleet {
       const own = memberPorts.at(Number(spec.name.at(-1)) - 1);
       return [
         // The harness uses the plaintext port.
-        ...secureArgs(spec, authority, `http://${spec.endpoint},https://127.0.0.1:${own}`),
-        `--advertise-client-urls=https://127.0.0.1:${hasProxy ? port : own}`,
+        ...secureArgs(spec, authority, `http://${spec.endpoint},${scheme}://127.0.0.1:${own}`),
+        `--advertise-client-urls=${scheme}://127.0.0.1:${hasProxy ? port : own}`,
       ];
     };
     const target: FleetTarget = {
       subject,
       ttlSeconds: settings.ttlSeconds,
       endpoints: (hasProxy ? [port] : memberPorts).map((each) => `127.0.0.1:${each}`),
-      tls: { ca: authority.cert, cert, key },
+      tls: hasTls ? { ca: authority.cert, cert, key } : undefined,
       auth: hasLogin ? USER : undefined,
     };
     const program =

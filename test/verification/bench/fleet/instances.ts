@@ -15,7 +15,7 @@ export interface FleetTarget {
   readonly subject: Subject;
   readonly ttlSeconds: number;
   readonly endpoints: readonly string[];
-  readonly tls: Readonly<Record<'ca' | 'cert' | 'key', string>>;
+  readonly tls: Readonly<Record<'ca' | 'cert' | 'key', string>> | undefined;
   readonly auth: Readonly<Record<'user' | 'password', string>> | undefined;
 }
 
@@ -37,7 +37,7 @@ async function startQuorate(
   const { connect } = await importSdk(subject);
   const client = await connect(endpoints, {
     namespace: PREFIX,
-    tls,
+    ...(tls && { tls }),
     ...(auth && { auth }),
     logger: SILENT,
     connectTimeout: START_MS_MAX,
@@ -69,11 +69,13 @@ async function startEtcd({ endpoints, tls, auth, ttlSeconds }: FleetTarget, numb
   const client = new Etcd3({
     // With one target for all members, grpc-js keeps one connection. With a list, `etcd3` connects to every member.
     hosts: `ipv4:${endpoints.map((_, index) => endpoints[(number + index) % endpoints.length]).join()}`,
-    credentials: {
-      rootCertificate: Buffer.from(tls.ca),
-      certChain: Buffer.from(tls.cert),
-      privateKey: Buffer.from(tls.key),
-    },
+    ...(tls && {
+      credentials: {
+        rootCertificate: Buffer.from(tls.ca),
+        certChain: Buffer.from(tls.cert),
+        privateKey: Buffer.from(tls.key),
+      },
+    }),
     ...(auth && { auth: { username: auth.user, password: auth.password } }),
     faultHandling: { host: () => NO_CIRCUIT_BREAKER, watchBackoff: watchBackoff() },
   });

@@ -21,7 +21,7 @@ export async function runFleet(subjects: readonly Subject[], options: FleetOptio
   const route = usesHaproxy ? ', HAProxy' : ', one address';
   // At a nice value of 0, Quorate's members would raise their priority above that of the clients, and etcd's would not.
   setPriority(Math.max(1, getPriority()));
-  const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? route : ''}`;
+  const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? route : ''}${options.hasTls ? '' : ', no TLS'}`;
   console.log(`\n${title}`);
   const results: Partial<Record<Subject['name'], Results>> = {};
   for (const subject of subjects) results[subject.name] = await measure(subject, options);
