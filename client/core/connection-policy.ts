@@ -209,9 +209,7 @@ export class ConnectionPolicy {
       .filter((one) => isUntried(one) && isOffered(one) && !refusing.includes(one))
       .sort((a, b) => rank(a) - rank(b) || byHealth(a, b));
     const waitedAt = search.waitingSince + this.#stepMs(search);
-    // While an endpoint accepts connections, a deadline must not depend on advertised addresses, which may be unreachable.
-    const { configured } = this.#members;
-    const targets = attempts.some(({ connection }) => configured.includes(connection.address)) ? configured : addresses;
+    const targets = this.#deadlineTargets(search, addresses);
     const deadline = this.#deadline(search, targets, connections, now);
     if (existing !== undefined) {
       const live = attempts.filter(({ state, connection }) => state !== 'silent' && !isDialing(connection));
@@ -231,6 +229,21 @@ export class ConnectionPolicy {
         at: Math.max(unanswered.length > 0 ? waitedAt : now, refusals?.retryAt ?? now),
       });
     return steps.sort((a, b) => Math.max(a.at, now) - Math.max(b.at, now))[0];
+  }
+
+  /** Returns when to call `next` again. No event reports the end of a DNS lookup or a handshake. */
+  checkAt(search: Search<ConnectionFacts>, connections: readonly ConnectionFacts[], now: number): number {
+    const targets = this.#deadlineTargets(search, this.#eligible(search, connections));
+    // Every dial starts with a lookup, during which `next` offers no dial for the deadline.
+    const dueAt = this.#deadline(search, targets, connections, now)?.at ?? Infinity;
+    const stepAt = this.next(search, connections, now)?.at ?? Infinity;
+    return Math.min(stepAt, now + PATIENCE_MS, dueAt > now ? dueAt : now + HEARTBEAT_MS);
+  }
+
+  /** While an endpoint accepts connections, a deadline must not depend on advertised addresses, which may be unreachable. */
+  #deadlineTargets({ attempts }: Search<ConnectionFacts>, eligible: readonly string[]): readonly string[] {
+    const { configured } = this.#members;
+    return attempts.some(({ connection }) => configured.includes(connection.address)) ? configured : eligible;
   }
 
   /** Returns when a deadline needs a dial to one of `targets`, whatever the usual delays are. */

@@ -1,13 +1,6 @@
 /** Owns all connections of a client, and gives them to the streams that search for a member, as ConnectionPolicy decides. */
 import { channel } from 'node:diagnostics_channel';
-import {
-  byHealth,
-  ConnectionPolicy,
-  type Dial,
-  isDialing,
-  PATIENCE_MS,
-  type Search,
-} from '../../core/connection-policy.js';
+import { byHealth, ConnectionPolicy, type Dial, isDialing, type Search } from '../../core/connection-policy.js';
 import type { ConnectionTrace } from '../../core/connection-trace.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
 import type { Clock } from '../../lib/clock.js';
@@ -156,9 +149,8 @@ export class ConnectionManager {
     for (const connection of this.#connections) this.#close(connection);
   }
 
-  /** No event reports the progress of a handshake, so a search is checked at least once per PATIENCE_MS. */
   #schedule(search: Search<ManagedConnection>, now: number): void {
-    const at = Math.min(now + PATIENCE_MS, this.policy.next(search, this.#connections, now)?.at ?? Infinity);
+    const at = this.policy.checkAt(search, this.#connections, now);
     if (at <= now) this.#timer.set(now, 0);
     else if (at < this.#timer.dueAt) this.#timer.set(at);
   }

@@ -38,9 +38,10 @@ export class HoldingBalancer implements Transport {
     const member = network.connect(addresses[0] as string);
     const held: ScriptedStream[] = [];
     let phase: Connection['phase'] = fate === undefined ? 'established' : fate === 'held' ? 'handshaking' : 'closed';
+    const resolvedAt = clock.now() + 1;
     const connection: Connection = {
       get phase() {
-        return phase;
+        return phase === 'handshaking' && clock.now() < resolvedAt ? 'resolving' : phase;
       },
       unary(method, request, options, done) {
         if (phase === 'established') return member.unary(method, request, options, done);
