@@ -16,6 +16,7 @@ import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';
 import { Election } from './recipes/locks/election.js';
 import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
+import { CrowdLimits } from './recipes/locks/crowd-limits.js';
 import { Latch } from './recipes/locks/latch.js';
 import { Mirror, type MirrorOptions } from './recipes/data/mirror.js';
 import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/once.js';
@@ -159,6 +160,7 @@ export class Client implements AsyncDisposable {
       pool: this.#pool,
       order: new RequestOrder(deps.clock),
       cachedLocks: { count: 0 },
+      crowds: new CrowdLimits(deps.clock),
       observers: { count: 0 },
       tasks: this.#tasks,
       endLoop,

@@ -43,6 +43,9 @@ const DETAIL = 'the call was dropped without being sent, because the client make
 const WARNING =
   'overload: this client makes more calls than it and the cluster can finish within their timeouts, so it rejects some ' +
   'with DEADLINE_EXCEEDED without sending them. client.stats().dropped counts them';
+const LOCK_WARNING =
+  'overload: a lock has more callers than it can serve within their timeouts, so this client rejects some with ' +
+  'DEADLINE_EXCEEDED without sending them. "quoratectl locks list" shows the queues';
 
 export class DroppedCalls {
   readonly #deps: DroppedDeps;
@@ -60,7 +63,7 @@ export class DroppedCalls {
     const now = clock.now();
     stats.dropped += 1;
     onDrop?.();
-    warnEveryMinute(logger, now, WARNING);
+    warnEveryMinute(logger, now, drop.timeoutReason === 'held' ? LOCK_WARNING : WARNING);
     const entry = new Entry(drop);
     entry.deadlineAt = Math.min(drop.deadlineAt, now + (this.#count < DELAYED_MAX ? DELAY_MS_MAX : 0));
     this.#count += 1;

@@ -22,6 +22,7 @@ import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
 import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
+import type { CrowdLimits } from './crowd-limits.js';
 import { waitInCrowd, WHILE_CROWDED, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
@@ -39,6 +40,7 @@ import { withRetries } from '../runtime/retry.js';
 export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionPolicy {
   readonly state: () => ClientState;
   readonly admission: Admission;
+  readonly crowds: CrowdLimits;
   readonly dropped: DroppedCalls;
   /** The client's default call timeout. */
   readonly timeoutMs: number;
@@ -139,7 +141,7 @@ export function tryGrant(
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   if (options.metadata !== undefined) checkBytesOfAnyRealm('metadata', options.metadata);
   const keys = keysToRead(options.read);
-  const refusal = deps.admission.refusal(options);
+  const refusal = deps.admission.refusal(options) ?? (mayWait ? surplusRefusal(deps, spec, options) : undefined);
   if (refusal !== undefined) {
     // A dropped call rejects only at its deadline, and must not hold up later requests for the lock until then.
     spec.turn?.pass();
@@ -160,6 +162,14 @@ export function tryGrant(
     return ADMITTED in options ? start(options[ADMITTED] as Leave) : deps.admission.run(deadlineAt, signal, start);
   });
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
+}
+
+/** A steal does not wait, and a waiter of `once` can get its result without the lock. */
+function surplusRefusal(deps: GrantDeps, spec: GrantSpec, options: AcquireOptions): Promise<never> | undefined {
+  const { timeout, signal } = options;
+  if (timeout === undefined || spec.steal === true || WHILE_CROWDED in options || signal?.aborted === true)
+    return undefined;
+  return deps.crowds.isSurplus(spec, options) ? deps.dropped.refuse(timeout, signal, 'held') : undefined;
 }
 
 /** Reports the options that would have no effect. */
@@ -356,8 +366,10 @@ async function queued(
   const fields = { attempt: id, name, change: place.change, until: 'granted', read } as const;
   const wait = (options: CallOptions): Promise<AwaitResponse | undefined> =>
     awaitEvent(deps, fields, { notice: place.notice, tracer, ...options });
+  const leaveCrowd = place.crowded === true ? deps.crowds.join(spec, attempt.options, place.holder) : undefined;
   const onWithdrawn = (): void => {
     attempt.mayExist = false;
+    leaveCrowd?.('late');
   };
   const inCrowd = (own: AbortSignal): Promise<AwaitResponse | undefined> =>
     waitInCrowd(deps, { id, name, sentAt, deadlineAt, signal: own, onWithdrawn }, wait);
@@ -366,11 +378,14 @@ async function queued(
       ? (attempt.options[WHILE_CROWDED]?.(signal, inCrowd) ?? inCrowd(signal))
       : wait({ signal, timeout: deadlineAt - clock.now() });
   const response = await waiting.catch((error: unknown) => {
-    if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) throw error;
+    const isLate = isQuorateError(error, 'DEADLINE_EXCEEDED');
+    leaveCrowd?.(isLate ? 'late' : 'failed');
+    if (!isLate) throw error;
     attempt.hasTimedOutInCrowd = place.crowded === true;
     const create = (): QuorateError => queueTimeout(deps.state(), spec.names);
     throw attempt.mayExist ? create() : deps.dropped.withFewStacks(create);
   });
+  leaveCrowd?.(response === undefined ? 'failed' : 'granted');
   if (response === undefined)
     throw new QuorateError('GRANT_LOST', { detail: 'the acquire request was removed from the queue while waiting' });
   tracer?.waitsFor(response.holder);

@@ -50,7 +50,7 @@ describe('a popular lock', () => {
     },
   );
 
-  it('serves all calls with a longer timeout or a higher priority, and all after the peak', async () => {
+  it('receives few surplus calls, but all calls with a longer timeout or a higher priority, and all after the peak', async () => {
     const { cluster, sleep, clientOf } = await start();
     const client = clientOf(0);
     const run = (options: object) => client.mutex('x').run(() => sleep(10), options);
@@ -62,7 +62,18 @@ describe('a popular lock', () => {
     }
     await cluster.advance(timeout);
     await cluster.advanceUntil(Promise.all([...spared, ...Array.from({ length: 12 }, () => run({ timeout }))]));
-    expect(client.stats().dropped).toBe(0);
+    expect(client.stats().dropped).toBeGreaterThan(350);
+  });
+
+  it.each([1, 5])('receives all calls during and after %i long holds', async (holds) => {
+    const { cluster, sleep, other, link, clientOf } = await start();
+    link.latencyMs = 0;
+    for (let hold = 0; hold < holds; hold += 1) void other.locks.request('x', () => sleep(1_500 / holds));
+    for (let call = 0; call < 250; call += 1) {
+      clientOf(0).locks.request('x', { timeout }, noop).catch(noop);
+      await advanceExactly(cluster, 10);
+    }
+    expect(clientOf(0).stats().dropped).toBe(0);
   });
 
   it.each(['from the start', 'after a peak', 'beside calls with a short timeout'])(

@@ -8,6 +8,7 @@ import { LeaseLocks } from '../../../../client/api/lease-revoker.js';
 import type { ObserveStream } from '../../../../client/calls/stream/observe-stream.js';
 import type { Caller } from '../../../../client/calls/caller.js';
 import { BACKOFF_CAP_MS } from '../../../../client/core/backoff.js';
+import { CrowdLimits } from '../../../../client/recipes/locks/crowd-limits.js';
 import { LoadControl } from '../../../../client/core/load-control.js';
 import { Admission } from '../../../../client/recipes/runtime/admission.js';
 import { Election } from '../../../../client/recipes/locks/election.js';
@@ -46,6 +47,7 @@ class Setup {
       caller,
       notices: new GrantNotices(),
       dropped: {} as DroppedCalls,
+      crowds: new CrowdLimits(this.clock),
       admission: new Admission({ clock: this.clock, load: new LoadControl(), dropped: {} as DroppedCalls }),
       state: () => 'connected' as const,
       pool,
