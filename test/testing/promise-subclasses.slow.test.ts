@@ -1,7 +1,8 @@
 /* oxlint-disable unicorn/no-thenable -- The subject is classes with their own `then`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { trackCalls } from '../../testing/index.js';
+import { PromiseSubclasses } from '../../testing/io/promise-subclasses.js';
 import { startCluster } from '../client/fixture.js';
 
 type Work = () => Promise<number>;
@@ -55,6 +56,24 @@ describe('a subclass of Promise that a tracked call returns, and that is not awa
     const { cluster, counts, call } = await startCall(promiseOf);
     expect(counts).toEqual({ started: 1, finished: 1 });
     expect(await cluster.advanceUntil(call)).toBe(1);
+  });
+
+  it('stops virtual time only twice if it needs virtual time to settle', async () => {
+    class Gated extends Promise<void> {
+      override then(...gatedHandlers: []): Promise<never> {
+        return super.then<never>(...gatedHandlers);
+      }
+    }
+    let settle = (): void => undefined;
+    const freeze = vi.fn<() => () => void>(() => settle);
+    const subclasses = new PromiseSubclasses({ freeze });
+    for (let calls = 1; calls <= 3; calls += 1) {
+      const call = new Gated((resolve) => (settle = resolve));
+      subclasses.waitFor(call);
+      if (calls < 3) await call.then();
+      await sleep(0);
+    }
+    expect(freeze).toHaveBeenCalledTimes(2);
   });
 
   it('is not started if it starts in `then`', async () => {

@@ -15,6 +15,8 @@ const { setTimeout, clearTimeout } = timers;
 const WAIT_MS_MAX = 1_000;
 /** The classes whose promise has not settled by itself, by the source of `then`: each run may define a class again. */
 const lazyClasses = new Set<string>();
+/** The classes that have settled late once, and got a second chance. After that, they probably wait for virtual time. */
+const lateClasses = new Set<string>();
 const LAZY_CLASSES_MAX = 1_000;
 
 export class PromiseSubclasses {
@@ -35,7 +37,7 @@ export class PromiseSubclasses {
     currentInstance.run(undefined, () => {
       let isReleased = false;
       const timer = setTimeout(() => {
-        if (lazyClasses.size < LAZY_CLASSES_MAX) lazyClasses.add(source);
+        if (lazyClasses.size + lateClasses.size < LAZY_CLASSES_MAX) lazyClasses.add(source);
         thaw();
       }, WAIT_MS_MAX);
       const release = (): void => {
@@ -45,7 +47,7 @@ export class PromiseSubclasses {
       };
       this.#releases.set(result, release);
       void Promise.allSettled([result, ...fieldsOf(result).filter(isStarted)].map(settlementOf)).then(() => {
-        if (!isReleased) lazyClasses.delete(source);
+        if (!isReleased && !lateClasses.has(source) && lazyClasses.delete(source)) lateClasses.add(source);
         release();
       });
     });
