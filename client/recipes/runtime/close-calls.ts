@@ -9,7 +9,7 @@ export const RETURN_MS = 500;
 
 export interface CloseCall<Task> {
   readonly callers: readonly Task[];
-  /** Whether the call resolves before the client has closed, if its callers await it. */
+  /** Whether a timeout lets the call resolve before the client has closed. */
   readonly resolvesEarly: boolean;
   /** Whether a timeout has passed. The callers then count as awaiting the call. */
   isOverdue: boolean;

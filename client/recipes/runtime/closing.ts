@@ -8,11 +8,11 @@ import { checkOptions } from '../../core/option-names.js';
 import type { Clock } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { type CloseCall, RETURN_MS } from './close-calls.js';
-import type { RunningTasks, Task } from './running-tasks.js';
+import { hasSignalHandler, isRecordable, type RunningTasks, type Task } from './running-tasks.js';
 import { stopReason } from './stopping.js';
 
 /** A callback may start to await a promise at any time, and no event reports that. */
-const CHECK_MS = 20;
+const CHECK_MS = { closing: 20, closed: 1_000 } as const;
 
 /** Awaited by a loop of the application that `close` has ended. `isLeft` reports that the application has ended it too. */
 export type EndLoop = (isLeft: () => boolean) => Promise<void>;
@@ -86,8 +86,8 @@ export class Closing {
 
   /**
    * Throws CLOSED if work that would be recorded as done is known to await the loop. Any other loop in such work may run in
-   * the background, where an error would be an unhandled rejection. It ends when the work has ended, or when the client is
-   * closed and can record nothing.
+   * the background, where an error would be an unhandled rejection. It ends when the work has ended, or when the work's
+   * client is closed and can record nothing.
    */
   readonly endLoop: EndLoop = async (isLeft) => {
     const { tasks } = this.#deps;
@@ -97,7 +97,7 @@ export class Closing {
     try {
       for (await this.#nextTick(); isInWork(); await this.#nextCheck()) {
         if (tasks.awaiting().some(isRecorded)) throw stopReason('the client is closing');
-        if (this.#state === 'closed') return;
+        if (this.#state === 'closed' && !tasks.enclosing().some(isRecordable)) return;
       }
     } finally {
       this.#pendingLoops -= 1;
@@ -107,6 +107,7 @@ export class Closing {
   /** Lets the pending loops end before `close` resolves. */
   async #finish(): Promise<void> {
     this.#state = 'closed';
+    this.#deps.tasks.close();
     this.#disconnected.resolve();
     // An `observe` loop ends with the connection, so it may not be counted yet.
     if (this.#hasAbandoned) await this.#nextTick();
@@ -118,7 +119,10 @@ export class Closing {
     const resolvesEarly = (awaiting: readonly Task[]): boolean =>
       awaiting.some((task) => !isFirst || task.keepsClientOpen === true || isRecorded(task));
     const callers = tasks.callers();
-    const call = { callers, resolvesEarly: resolvesEarly(callers), isOverdue: this.#state === 'overtime' };
+    // A signal handler exits or tears the application down next, so a timeout must not leave the client open for it.
+    const mayBeHandler = callers.some(hasSignalHandler);
+    const isOverdue = !mayBeHandler && this.#state === 'overtime';
+    const call = { callers, resolvesEarly: !mayBeHandler && resolvesEarly(callers), isOverdue };
     const forget = tasks.closeCalls.add(call);
     try {
       const awaiting = await this.#untilAwaited(call);
@@ -148,7 +152,9 @@ export class Closing {
   }
 
   #nextCheck(): Promise<unknown> {
-    return waitAtMost(this.#deps.clock, CHECK_MS, this.#disconnected.promise);
+    const { clock } = this.#deps;
+    if (this.#state !== 'closed') return waitAtMost(clock, CHECK_MS.closing, this.#disconnected.promise);
+    return new Promise<void>((resolve) => clock.setTimer(resolve, CHECK_MS.closed, { unref: true }));
   }
 
   #nextTick(): Promise<void> {

@@ -7,6 +7,7 @@ import { awaitingCallSites } from '../../lib/async-stack.js';
 import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { CloseCalls } from './close-calls.js';
+import { SignalHandlers } from './signal-handlers.js';
 import { stopReason } from './stopping.js';
 
 /** A callback of the application, or a worker or schedule that starts such callbacks. */
@@ -35,10 +36,22 @@ const frames = {
 };
 
 const context = new CallContext<Task>();
+const signalHandlers = new SignalHandlers(enclosingTasks);
+/** The client of each task that has `isRecorded`. */
+const recorders = new WeakMap<Task, RunningTasks>();
 
 /** Returns the running callbacks of all clients that enclose the current code, outermost first. */
 export function enclosingTasks(): readonly Task[] {
   return context.active;
+}
+
+export function hasSignalHandler(task: Task): boolean {
+  return signalHandlers.has(task);
+}
+
+/** Whether the client of `task` could still record its work as done. */
+export function isRecordable(task: Task): boolean {
+  return recorders.get(task)?.isClosed === false;
 }
 
 export class RunningTasks {
@@ -53,6 +66,12 @@ export class RunningTasks {
   readonly #stopping = new AbortController();
   readonly #linked = new WeakMap<AbortSignal, AbortSignal>();
   #changed: Deferred<void> | undefined;
+  #stopObserving: (() => void) | undefined;
+  #isClosed = false;
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
 
   /** The number of callbacks that are running, or whose result is not stored yet. */
   get callbackCount(): number {
@@ -199,6 +218,12 @@ export class RunningTasks {
     this.#notify();
   }
 
+  /** Records that the client has closed. Call it once. */
+  close(): void {
+    this.#isClosed = true;
+    this.#stopObserving?.();
+  }
+
   #isAnyRunning(tasks: readonly Task[]): boolean {
     return tasks.some((task) => this.#running.has(task));
   }
@@ -209,6 +234,8 @@ export class RunningTasks {
 
   #add(task: Task): void {
     this.#running.add(task);
+    if (!this.#isClosed) this.#stopObserving ??= signalHandlers.observe();
+    if (task.isRecorded === true) recorders.set(task, this);
     if (task.external !== undefined) this.#external.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
   }

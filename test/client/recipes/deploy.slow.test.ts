@@ -1,5 +1,5 @@
 /** The effects of `client.close` on running work. `close-table.long.test.ts` has the cases with real processes. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, isLockLost, put, type QuorateError } from '../../../client/index.js';
 import { aborted, never, startWithClients } from '../fixture.js';
 import { dataRows } from './contract/data-rows.js';
@@ -67,6 +67,42 @@ describe.each(Object.entries(LOOPS))('a loop over %s that client.close interrupt
     const { ready, active } = await queueOf(other).stats();
     expect(ready + active).toBe(2);
   });
+
+  it('does not complete the job of another client, and ends when that client has closed', async () => {
+    const { cluster, client, other } = await startWithClients();
+    let hasEnded = false;
+    const loop = async (): Promise<void> => {
+      for await (const _ of open(client, {}));
+      hasEnded = true;
+    };
+    void ROWS.queue.run(other, () => untraced(loop()), {});
+    await cluster.advance(2_000);
+    await Promise.all([client.close(), cluster.advance(2_000)]);
+    expect(await queueOf(other).stats()).toMatchObject({ active: 1 });
+    await Promise.all([other.close(), cluster.advance(7_000)]);
+    expect(hasEnded).toBe(true);
+  });
+});
+
+describe('client.close in the signal handler of a job that outlasts it', () => {
+  it.each([{}, { stopTimeout: 2_000 }])(
+    'revokes the leases, and does not complete the job, with %j',
+    async (options) => {
+      const { cluster, client, other, sleep } = await startWithClients();
+      onTestFinished(() => void process.off('SIGHUP', noop));
+      let leases: number | undefined;
+      const isOpen = (): boolean => leases === undefined;
+      const job = async (): Promise<void> => {
+        process.on('SIGHUP', noop);
+        // Node.js calls a signal handler in the async context of its registration.
+        void client.close().then(() => (leases = client.stats().leases));
+        while (isOpen()) await sleep(100);
+      };
+      await Promise.all([ROWS.queue.run(client, job, options), cluster.advance(12_000)]);
+      const { ready, active } = await queueOf(other).stats();
+      expect([leases, ready + active]).toEqual([0, 1]);
+    },
+  );
 });
 
 describe('a callback that awaits client.close', () => {
