@@ -30,7 +30,7 @@ class Lazy extends Promise<unknown> {
     return this.start().then<never>(...handlers);
   }
 }
-Object.defineProperty(Lazy, Symbol.species, { value: Promise });
+void Object.defineProperty(Lazy, Symbol.species, { value: Promise });
 
 async function startCall(promiseOf: (work: Work) => Promise<unknown>) {
   const cluster = await startCluster({ virtualGlobals: true });
