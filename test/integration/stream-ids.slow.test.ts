@@ -74,7 +74,7 @@ describe.each(['builtin', 'grpc-js'])('the %s server near the last stream ID', (
     const { address, sessions } = await startMember(grpcServer);
     const client = await connect(address);
     onTestFinished(() => client.close());
-    await client.locks.request('lock', { releaseOnDisconnect: true }, async (lock) => {
+    await client.locks.request('lock', { releaseOnDisconnect: { grace: 5_000 } }, async (lock) => {
       skipTo(sessions, LAST_ID - 4);
       for (let count = 0; count < 10; count += 1) await client.admin.members.list();
       await client.txn().require(lock).then(put('key', 'value')).commit();

@@ -110,10 +110,12 @@ async function write(server: RunningServer, value: string): Promise<void> {
 }
 
 async function writeUnderLock(server: RunningServer): Promise<{ token: number; revision: number }> {
-  await using client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
-  return await client
+  const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
+  const written = await client
     .mutex('m')
     .run(async ({ token }) => ({ token, revision: (await client.kv.put('k', '')).revision }));
+  await client.close();
+  return written;
 }
 
 async function read(server: RunningServer): Promise<string | undefined> {
