@@ -23,7 +23,14 @@ import { leaseWarning } from './api/lease-event.js';
 import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '#common/client-name.js';
 import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
-import { dropChannel, historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
+import {
+  connectionChannel,
+  dropChannel,
+  historyChannel,
+  leaseChannel,
+  retryChannel,
+  TracedCaller,
+} from './api/tracing.js';
 import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
 import { CredentialSource } from './calls/credentials.js';
 import { DroppedCalls } from './calls/dropped-calls.js';
@@ -283,6 +290,7 @@ function createDeps(
     clock,
     random,
     logger,
+    onStep: (step) => connectionChannel.publish(step),
   });
   const { connections, rotation, authenticator } = connectivity;
   const tokenMonitor = new TokenMonitor(logger);

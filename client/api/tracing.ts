@@ -59,6 +59,7 @@ export interface WorkTrace {
 
 const requests = tracingChannel<unknown, RequestTrace>('quorate:request');
 export const retryChannel = channel('quorate:retry');
+export const connectionChannel = channel('quorate:connection');
 export const dropChannel = channel('quorate:drop');
 export const leaseChannel = channel('quorate:lease');
 export const historyChannel = channel('quorate:history');

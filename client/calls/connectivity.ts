@@ -9,7 +9,7 @@ import { ClusterGuard, type ClusterGuardDeps } from './guard/cluster-guard.js';
 import { GuardedConnection } from './guard/guarded-connection.js';
 import { probe } from './guard/probe.js';
 
-type Options = Pick<ConnectionManagerOptions, 'transport' | 'clock' | 'random'> &
+type Options = Pick<ConnectionManagerOptions, 'transport' | 'clock' | 'random' | 'onStep'> &
   Pick<ClusterGuardDeps, 'endpoints' | 'logger' | 'isPassive'> & { readonly auth: CredentialSource | undefined };
 
 export interface Connectivity extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'tokens'> {

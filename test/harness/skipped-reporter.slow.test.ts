@@ -11,7 +11,7 @@ it('SkippedReporter (a Vitest reporter) lists each skipped test file with the re
   const { stdout } = await promisify(execFile)(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], options);
   expect(stdout.trim().split('\n')).toEqual([
     'Skipped:',
-    `  ${files[1]} (1 of 1 tests): needs promtool (Debian: prometheus)`,
+    `  ${files[1]} (2 of 2 tests): needs promtool (Debian: prometheus)`,
     `  ${files[0]} (1 of 1 tests): needs npm run test:nightly`,
   ]);
 });

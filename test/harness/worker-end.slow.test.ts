@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
 const worker = `
-  await import('./test/harness/setup.ts');
+  await import('./test/harness/worker-end.ts');
   const { Authority } = await import('./test/harness/certificates.ts');
   console.log(new Authority().folder);
   setInterval(() => undefined, 60_000);

@@ -10,6 +10,8 @@ const VARIADIC = /^(push|unshift|splice|toSpliced|concat|min|max|of|assign|fromC
 
 /** The number of reviewed spreads in each file, and what bounds their lists. */
 const REVIEWED: Readonly<Record<string, readonly [count: number, bound: string]>> = {
+  'client/core/connection-policy.ts': [1, 'endpoints and members'],
+  'client/core/dial-deadlines.ts': [1, 'SLOTS_MAX'],
   'client/recipes/cron/plan.ts': [1, 'the pending retries of one schedule'],
   'console/api/members.ts': [1, 'members'],
   'console/page/graphics.tsx': [3, 'members'],

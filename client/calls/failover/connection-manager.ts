@@ -1,5 +1,4 @@
 /** Owns all connections of a client, and gives them to the streams that search for a member, as ConnectionPolicy decides. */
-import { channel } from 'node:diagnostics_channel';
 import { byHealth, ConnectionPolicy, type Dial, isDialing, type Search } from '../../core/connection-policy.js';
 import type { ConnectionTrace } from '../../core/connection-trace.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
@@ -12,8 +11,6 @@ import { UnaryDials } from './unary-dials.js';
 
 /** Calls share a failed connection until it has this age, so that their retries do not dial once each. */
 const REPLACE_AFTER_MS = 500;
-
-const steps = channel('quorate:connection');
 
 /** A stream that needs a connection. */
 export interface Seeker {
@@ -29,6 +26,8 @@ export interface ConnectionManagerOptions {
   readonly rotation: MemberRotation;
   readonly clock: Clock;
   readonly random: Random;
+  /** Receives each dial and each reuse of a connection. */
+  readonly onStep?: (step: ConnectionTrace) => void;
   /** Adds the cluster guard to a connection. */
   readonly guarded?: (connection: ManagedConnection) => Connection;
 }
@@ -110,8 +109,7 @@ export class ConnectionManager {
     const step = search && this.policy.next(search, this.#connections, now);
     if (step === undefined || step.at > now) return undefined;
     if (!('connection' in step)) return this.#dial(step);
-    if (steps.hasSubscribers)
-      steps.publish({ kind: 'reuse', address: step.connection.address, reason: step.reason } satisfies ConnectionTrace);
+    this.#options.onStep?.({ kind: 'reuse', address: step.connection.address, reason: step.reason });
     return step.connection;
   }
 
@@ -184,7 +182,7 @@ export class ConnectionManager {
     this.policy.dialed({ address, cost, reason }, connection.dialedAt);
     // A retry can still arrive after `close`. Give it a closed connection, so that it fails.
     if (this.#isClosed) this.#close(connection);
-    else if (steps.hasSubscribers) steps.publish({ kind: 'dial', address, reason } satisfies ConnectionTrace);
+    else this.#options.onStep?.({ kind: 'dial', address, reason });
     return connection;
   }
 

@@ -1,5 +1,5 @@
 /** The connections of a client whose streams and logins are real, and whose members the test plays. */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
 import { LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
@@ -73,7 +73,15 @@ function setUp(endpoints = ['a:1'], seed = 1) {
   const options = {
     clock,
     random,
-    ...createConnectivity({ transport, endpoints, auth, clock, random, logger: silentLogger }),
+    ...createConnectivity({
+      transport,
+      endpoints,
+      auth,
+      clock,
+      random,
+      logger: silentLogger,
+      onStep: (step) => channel('quorate:connection').publish(step),
+    }),
   };
   (function beat() {
     for (const [index, { state, streams }] of dials.entries()) {

@@ -1,5 +1,6 @@
 /** The invariant of the connection policy: before a deadline, the client tries a fresh connection in time. */
-import { describe, expect, it } from 'vitest';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { type ConnectOptions, createAdmin, createClient } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -92,6 +93,18 @@ describe.each(SEEDS)('a client whose load balancer holds a connection, with seed
     await many((name) => admin.roles.add(name));
     expect(balancer.dials).toBe(fates.length + 1);
   });
+});
+
+it('the dial for a lease is published with its reason', async () => {
+  const { clock, balancer, holdLock } = await start(1, LARGE_FLEET_MS);
+  await holdLock(10_000);
+  const steps: unknown[] = [];
+  const listener = (step: unknown): void => void steps.push(step);
+  subscribe('quorate:connection', listener);
+  onTestFinished(() => void unsubscribe('quorate:connection', listener));
+  balancer.disconnect(held(1));
+  await clock.advance(10_000);
+  expect(steps).toContainEqual({ kind: 'dial', address: BALANCER, reason: 'lease-deadline' });
 });
 
 describe('a client of a large fleet, whose handshakes are queued for 19 s', () => {
