@@ -31,6 +31,11 @@ export interface LeaseGrantRequest {
   TTL: bigint;
   /** The requested lease ID. With 0, the server chooses a positive ID. */
   ID: bigint;
+  /**
+   * Quorate extension: for how many milliseconds beyond the TTL the lease may wait for its client after an outage, at most
+   * 86,400,000. A cluster that cannot reach feature level 8 grants an ordinary lease.
+   */
+  outageGraceMs?: number | undefined;
 }
 
 /** Describes the new lease. */
@@ -45,6 +50,8 @@ export interface LeaseGrantResponse {
   TTL: bigint;
   /** Unused. Errors are returned as gRPC statuses. */
   error: string;
+  /** Quorate extension: the outage grace that the cluster has stored. Absent for an ordinary lease. */
+  outageGraceMs?: number | undefined;
 }
 
 /** Selects the lease to revoke. */
@@ -171,7 +178,7 @@ export interface LeaseLeasesResponse {
 }
 
 function createBaseLeaseGrantRequest(): LeaseGrantRequest {
-  return { TTL: 0n, ID: 0n };
+  return { TTL: 0n, ID: 0n, outageGraceMs: undefined };
 }
 
 export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
@@ -187,6 +194,9 @@ export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
         throw new globalThis.Error("value provided for field message.ID of type int64 too large");
       }
       writer.uint32(16).int64(message.ID);
+    }
+    if (message.outageGraceMs !== undefined) {
+      writer.uint32(8000).uint32(message.outageGraceMs);
     }
     return writer;
   },
@@ -220,6 +230,14 @@ export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
             message.ID = reader.int64() as bigint;
             continue;
           }
+          case 1000: {
+            if (tag !== 8000) {
+              break;
+            }
+
+            message.outageGraceMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -239,12 +257,13 @@ export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
     const message = createBaseLeaseGrantRequest();
     message.TTL = (object.TTL !== undefined && object.TTL !== null) ? BigInt(object.TTL) : 0n;
     message.ID = (object.ID !== undefined && object.ID !== null) ? BigInt(object.ID) : 0n;
+    message.outageGraceMs = object.outageGraceMs ?? undefined;
     return message;
   },
 };
 
 function createBaseLeaseGrantResponse(): LeaseGrantResponse {
-  return { header: undefined, ID: 0n, TTL: 0n, error: "" };
+  return { header: undefined, ID: 0n, TTL: 0n, error: "", outageGraceMs: undefined };
 }
 
 export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
@@ -266,6 +285,9 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
     }
     if (message.error !== "") {
       writer.uint32(34).string(message.error);
+    }
+    if (message.outageGraceMs !== undefined) {
+      writer.uint32(8000).uint32(message.outageGraceMs);
     }
     return writer;
   },
@@ -315,6 +337,14 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
             message.error = reader.string();
             continue;
           }
+          case 1000: {
+            if (tag !== 8000) {
+              break;
+            }
+
+            message.outageGraceMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -338,6 +368,7 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
     message.ID = (object.ID !== undefined && object.ID !== null) ? BigInt(object.ID) : 0n;
     message.TTL = (object.TTL !== undefined && object.TTL !== null) ? BigInt(object.TTL) : 0n;
     message.error = object.error ?? "";
+    message.outageGraceMs = object.outageGraceMs ?? undefined;
     return message;
   },
 };
