@@ -159,3 +159,4 @@ export type { RegisterOptions, Registration } from './recipes/registry/registrat
 export type { Instance, InstanceList, Registry } from './recipes/registry/registry.js';
 export type { WorkerOptions } from './recipes/runtime/worker.js';
 export type { DisconnectOptions } from './core/disconnect-options.js';
+export type { OutageOptions } from './core/outage-options.js';

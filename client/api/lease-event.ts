@@ -18,6 +18,8 @@ export type LeaseEvent =
       readonly lease: LeaseId;
       readonly remainingMs: number;
       readonly isDisconnected?: true;
+      /** The lease's `outageGrace`, which starts after `remainingMs`. */
+      readonly outageGraceMs?: number;
     }
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId };
 
@@ -30,7 +32,7 @@ export function leaseWarning(event: LeaseEvent): string | undefined {
     case 'leaseAtRisk': {
       const cause = event.isDisconnected
         ? 'its connection broke, and the grace period of releaseOnDisconnect ends'
-        : 'its keepalive is overdue, and it expires';
+        : `its keepalive is overdue, and ${event.outageGraceMs ? `its outageGrace of ${event.outageGraceMs} ms starts` : 'it expires'}`;
       return `lease ${event.lease} is at risk: ${cause} in ${Math.round(event.remainingMs)} ms`;
     }
     case 'leaseLost':

@@ -1,16 +1,17 @@
 import { setMaxListeners } from 'node:events';
-import { createDeferred } from '#common/deferred.js';
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import { describeTimeouts } from '../calls/timeout-errors.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
 import { elapsedAtMost, type LeaseState, type Moment, momentOf } from '../core/lease-deadline.js';
+import { inGrace, outageGraceOf, type OutageOptions } from '../core/outage-options.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
-import { waitAtMost } from '../calls/waiting.js';
+import { timeLeft, waitAtMost, withTimeout } from '../calls/waiting.js';
 import { warnIfSeconds } from '../core/durations.js';
 import { warnOnce } from '../lib/logger.js';
 import { onAbort } from '../lib/on-abort.js';
@@ -18,9 +19,10 @@ import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
 import { type Granted, leaseGrant, type LeaseInfo, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
 import type { LeaseEvent } from './lease-event.js';
 import { type EndedLease, LeaseLocks, LeaseRevoker, type RevokerDeps } from './lease-revoker.js';
+import { type GraceTerms, OutageGrace } from './outage-grace.js';
 
 /** Options of {@link Leases.grant}. */
-export interface LeaseGrantOptions extends CallOptions, DisconnectOptions {
+export interface LeaseGrantOptions extends CallOptions, DisconnectOptions, OutageOptions {
   /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
   readonly ttl: number;
   /** @internal */
@@ -43,6 +45,9 @@ const NO_DELAY_WARNING = 'a lease is revoked without its lock-delay, because the
 const UNBOUND_WARNING =
   'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
   'the member runs in this process, or it has reached its limit of such leases';
+const NO_OUTAGE_GRACE_WARNING =
+  'outageGrace applies only in this client: the server is etcd, or the cluster cannot reach feature level 8, ' +
+  'so the leader does not wait for clients after an outage';
 
 const GRACE_EXPIRED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
 
@@ -60,6 +65,7 @@ interface LeaseArgs {
   readonly kept: HeldLease;
   readonly revision: Revision;
   readonly graceMs: number | undefined;
+  readonly outage: GraceTerms | undefined;
 }
 
 /** A lease that the client keeps alive until it is revoked or lost, or the client closes. */
@@ -82,6 +88,9 @@ export class Lease implements AsyncDisposable {
   #renewedAt: Moment;
   /** How the keeper has lost the lease: `early` is before its deadline, so the cluster has removed it. */
   #loss: 'early' | 'onTime' | undefined;
+  readonly #outage: OutageGrace | undefined;
+  /** Resolves when the state may have changed. Set only while `whenDecided` waits. */
+  #changed: Deferred<void> | undefined;
 
   /** @internal */
   constructor(args: LeaseArgs) {
@@ -91,6 +100,7 @@ export class Lease implements AsyncDisposable {
     this.revision = args.revision;
     this[LEASE_REVISION] = this.revision;
     this.#renewedAt = this.#renewalMoment();
+    this.#outage = args.outage && new OutageGrace(args.deps, args.kept, args.outage, this.signal);
     // Many tasks may share a lease, so Node's listener leak warning would be a false alarm.
     setMaxListeners(0, this.signal);
   }
@@ -105,9 +115,20 @@ export class Lease implements AsyncDisposable {
     return this.#kept.ttlMs;
   }
 
-  /** How much longer the lease is guaranteed to live without another keepalive; 0 once it is lost. */
+  /** How much longer the lease is guaranteed to live without another keepalive; 0 if it is lost or at risk. */
   get remainingMs(): number {
-    return this.#ended.signal.aborted ? 0 : this.#kept.remainingMs;
+    const { remainingMs } = this.#kept;
+    return this.#ended.signal.aborted || this.#outage?.isConfirmed === false ? 0 : remainingMs;
+  }
+
+  /** @internal Undefined without `outageGrace`. */
+  get outage(): OutageGrace | undefined {
+    return this.#outage;
+  }
+
+  /** @internal Whether the lease has `outageGrace` and is at risk. */
+  get isInGrace(): boolean {
+    return this.#outage !== undefined && this.state === 'atRisk';
   }
 
   /** @internal The grace period of `releaseOnDisconnect`, or undefined without that option. */
@@ -137,19 +158,42 @@ export class Lease implements AsyncDisposable {
 
   /** The current state, computed from the clock on each access. */
   get state(): LeaseState {
-    return this.#ended.signal.aborted ? 'lost' : this.#kept.state;
+    const state = this.#ended.signal.aborted ? 'lost' : this.#kept.state;
+    return state === 'held' && this.#outage?.isConfirmed === false ? 'atRisk' : state;
   }
 
   /**
    * Throws unless the lease is certainly alive now. It reads the clock, so it is correct even when a blocked event loop
-   * has delayed `signal`. Throws LEASE_LOST, or LEASE_AT_RISK if the machine appears to have been suspended.
+   * has delayed `signal`. Throws LEASE_LOST, or LEASE_AT_RISK in the state `atRisk`.
    */
   assertAlive(): void {
     const { state } = this;
     if (state === 'held') return;
     if (state === 'lost') throw lost(this);
+    if (this.#outage !== undefined) throw inGrace(this.id);
     this.#args.deps.leaseKeeper.verify(this.#kept);
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
+  }
+
+  /**
+   * Waits while the lease is at risk, and resolves once it is held. There is no default timeout.
+   *
+   * @throws LEASE_LOST, DEADLINE_EXCEEDED or CANCELED.
+   */
+  async whenHeld(options: CallOptions = {}): Promise<void> {
+    await this.whenDecided(options, () => this.assertAlive());
+  }
+
+  /** @internal Waits until the lease is held or lost, and calls `check` at that moment. */
+  async whenDecided(options: CallOptions = {}, check?: () => void): Promise<void> {
+    const { deps } = this.#args;
+    checkOptions(deps, 'whenHeld', options, CALL_OPTIONS);
+    const left = timeLeft(deps.clock, options);
+    while (this.state === 'atRisk') {
+      this.#changed ??= createDeferred();
+      await withTimeout(deps.clock, left(), this.#changed.promise, `the cluster has not confirmed lease ${this.id}`);
+    }
+    check?.();
   }
 
   /**
@@ -182,6 +226,11 @@ export class Lease implements AsyncDisposable {
   /** @internal */
   onRenewed(): void {
     this.#renewedAt = this.#renewalMoment();
+    this.#wake();
+    void this.#outage?.confirm(() => {
+      if (this.state === 'held') this.#args.deps.logger.info(`lease ${this.id} is held again after an outage`);
+      this.#wake();
+    });
   }
 
   /** @internal Ends a lease that its keeper has lost. */
@@ -209,6 +258,7 @@ export class Lease implements AsyncDisposable {
     this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.remainingMs, cause };
     leaseKeeper.release(this.#kept);
     this.#ended.abort(lost(this));
+    this.#wake();
     return this.#end;
   }
 
@@ -223,6 +273,11 @@ export class Lease implements AsyncDisposable {
 
   static {
     printAsJson(Lease);
+  }
+
+  #wake(): void {
+    this.#changed?.resolve();
+    this.#changed = undefined;
   }
 
   #renewalMoment(): Moment {
@@ -265,22 +320,32 @@ export class Leases {
    * await client.kv.put('workers/1', 'up', { lease });
    * ```
    */
-  async grant({ ttl, releaseOnDisconnect, ...options }: LeaseGrantOptions): Promise<Lease> {
+  async grant({ ttl, releaseOnDisconnect, outageGrace, ...options }: LeaseGrantOptions): Promise<Lease> {
     checkOptions(this.#deps, 'client.lease.grant', options, {
       ttl: true,
       releaseOnDisconnect: true,
+      outageGrace: true,
       ...CALL_OPTIONS,
     });
     checkMs('ttl', ttl);
     warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'ttl', ttl);
     const graceMs = graceOf({ releaseOnDisconnect });
+    const outageGraceMs = outageGraceOf({ releaseOnDisconnect, outageGrace });
+    warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'outageGrace', outageGrace);
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#deps.clock);
-    const granted = { ...(await this.#request(ttl, options[CHOSEN_ID], options)), sent, graceMs };
+    const granted = {
+      ...(await this.#request(ttl, outageGraceMs, options[CHOSEN_ID], options)),
+      sent,
+      graceMs,
+      outageGraceMs,
+    };
     const { id, ttlMs, revision } = granted;
     this.#requested.delete(id);
     // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
+    const outage = outageGraceMs === undefined ? undefined : { ms: outageGraceMs, isStored: granted.hasOutageGrace };
+    if (outage?.isStored === false) warnOnce(this.#deps.logger, NO_OUTAGE_GRACE_WARNING, NO_OUTAGE_GRACE_WARNING);
     const bound = createDeferred<void>();
     const report = (event: LeaseEvent): void => this.#onEvent(event, options[IS_UNUSED]?.());
     const kept: HeldLease = this.#keeper.keep(granted, {
@@ -294,7 +359,8 @@ export class Leases {
         lease.onRenewed();
         this.#onRenewed(kept, marginMs);
       },
-      onRisk: (remainingMs) => report({ kind: 'leaseAtRisk', lease: id, remainingMs }),
+      onRisk: (remainingMs) =>
+        report({ kind: 'leaseAtRisk', lease: id, remainingMs, ...(outageGraceMs && { outageGraceMs }) }),
       onLost: () => {
         report({ kind: 'leaseLost', lease: id });
         const hasLocks = !lease.locks.isEmpty;
@@ -303,7 +369,7 @@ export class Leases {
         if (hasLocks) void lease.giveUp();
       },
     });
-    const lease: Lease = new Lease({ deps: this.#deps, revoker: this.#revoker, kept, revision, graceMs });
+    const lease: Lease = new Lease({ deps: this.#deps, revoker: this.#revoker, kept, revision, graceMs, outage });
     this.#held.set(id, lease);
     onAbort(lease.signal, () => {
       this.#held.delete(id);
@@ -321,6 +387,7 @@ export class Leases {
       if (graceMs !== undefined && options.signal?.aborted === true)
         throw new QuorateError('CANCELED', { outcome: 'applied', cause: options.signal.reason });
       // The lease may have expired while the response was on its way.
+      if (lease.isInGrace) lease.end('it expired before the response arrived');
       lease.assertAlive();
     } catch (error) {
       // Revoke the lease here: this call throws, so the caller never receives the lease and cannot revoke it.
@@ -374,8 +441,13 @@ export class Leases {
     await Promise.all([revoking.then(() => this.#keeper.close()), closeCaller()]);
   }
 
-  #request(ttl: number, id: LeaseId | undefined, options: CallOptions): Promise<Granted> {
-    const response = this.#deps.caller.call(leaseGrant(ttl, id), options);
+  #request(
+    ttl: number,
+    outageGraceMs: number | undefined,
+    id: LeaseId | undefined,
+    options: CallOptions,
+  ): Promise<Granted> {
+    const response = this.#deps.caller.call(leaseGrant(ttl, id, outageGraceMs), options);
     if (id === undefined) return response;
     this.#requested.add(id);
     response.catch(() => this.#requested.delete(id));

@@ -35,7 +35,8 @@ interface SentTxn {
 const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueue', 'rerun', 'claim']);
 
 /** Resolves with undefined if a lock in `guards` is no longer held. */
-export function sendTxn(deps: TxnDeps, txn: SentTxn, options: CallOptions): Promise<TxnResponse> {
+export function sendTxn(deps: TxnDeps, txn: SentTxn, given: CallOptions): Promise<TxnResponse> {
+  const options = given.timeout === undefined ? withOutageTimeout(deps, txn, given) : given;
   const { requests } = deps;
   const encode: EncodeTxn = ({ guards, success, failure }) =>
     guards === undefined
@@ -44,6 +45,15 @@ export function sendTxn(deps: TxnDeps, txn: SentTxn, options: CallOptions): Prom
   if (!txn.success.some(isRelease) && !txn.failure.some(isRelease)) return send(deps, txn, options, encode);
   if (!deps.isExactlyOnce()) return Promise.reject(unsupportedByEtcd('the release operation'));
   return deps.releases.commit(txn, options, encode, (encodeReleasing) => send(deps, txn, options, encodeReleasing));
+}
+
+/** Lets a transaction wait for the cluster for as long as one of its locks can outlast an outage. */
+function withOutageTimeout({ timeoutMs }: TxnDeps, txn: SentTxn, options: CallOptions): CallOptions {
+  let timeout = timeoutMs;
+  const extend = ({ waitMs = 0 }: Guard): void => void (timeout = Math.max(timeout, waitMs));
+  txn.guards?.forEach(extend);
+  for (const ops of [txn.success, txn.failure]) for (const { releases } of ops) releases?.guards.forEach(extend);
+  return timeout === timeoutMs ? options : { signal: options.signal, timeout };
 }
 
 function isRelease({ wire }: SentOp): boolean {

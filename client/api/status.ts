@@ -32,6 +32,8 @@ export type Status =
       readonly lease: LeaseId;
       readonly remainingMs: number;
       readonly isDisconnected?: true;
+      /** The lease's `outageGrace`, which starts after `remainingMs`. */
+      readonly outageGraceMs?: number;
     }
   /** A lease of this client expired or was revoked elsewhere. */
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId }

@@ -5,6 +5,7 @@
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { timeLeft } from '../calls/waiting.js';
 import type { ErrorCode } from '../core/error-code.js';
+import { assertNotLost } from '../core/outage-options.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Request } from '../wire/request.js';
@@ -73,7 +74,7 @@ export class TxnReleases {
     const left = timeLeft(this.#deps.clock, { signal, timeout });
     const end = (outcomeOf: (lock: Releasable) => ReleaseOutcome): Promise<unknown> =>
       Promise.all(locks.map((lock) => lock.endTxn(outcomeOf(lock), left())));
-    for (const lock of locks) lock.assertHeld();
+    for (const lock of locks) assertNotLost(lock);
     for (const lock of locks) lock.beginTxn();
     let response: TxnResponse;
     try {

@@ -14,6 +14,7 @@ import {
   reportUnknownOptions,
   type UnknownOption,
 } from '../core/option-names.js';
+import { assertNotLost } from '../core/outage-options.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { warnIfSeconds } from '../core/durations.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -69,7 +70,7 @@ export type LeaseLike = LeaseId | { readonly id: LeaseId; assertAlive(): void };
 /** Returns the ID of a lease argument. Throws LEASE_LOST or LEASE_AT_RISK if the lease may have expired. */
 function leaseIdOf(lease: LeaseLike | undefined): LeaseId | undefined {
   if (typeof lease !== 'object') return lease;
-  lease.assertAlive();
+  assertNotLost({ assertHeld: () => lease.assertAlive() });
   return lease.id;
 }
 
@@ -340,6 +341,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   /**
    * Adds locks, permits or election terms that must still be held when the transaction is applied. Otherwise no branch
    * runs and `commit` rejects with FENCED, or with GRANT_LOST before sending if the client knows of the loss.
+   * With `outageGrace`, `commit` waits for the cluster: its default timeout is the TTL plus the grace.
    */
   require(...grants: readonly Ownership[]): Txn<Then, Else> {
     if (grants.some((grant) => typeof grant?.assertHeld !== 'function'))
@@ -374,7 +376,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
       reportUnknownOptions(this.#deps, op.unknownOptions ?? []);
       if (op.ttl !== undefined) warnIfSeconds(this.#deps.logger, 'a key', 'ttl', op.ttl);
     }
-    for (const grant of required) grant.assertHeld();
+    for (const grant of required) assertNotLost(grant);
     const guards = required.length === 0 ? undefined : required.flatMap((grant) => grant.guards);
     const wired = conditions.map(({ wire }) => wire);
     const answer = await sendTxn(this.#deps, { guards, conditions: wired, success, failure }, options);

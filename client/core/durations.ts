@@ -9,6 +9,7 @@ const WAIT_MS_MIN = 100;
 const PLAUSIBLE_MS_MIN: ReadonlyMap<string, number> = new Map([
   ['ttl', TTL_MS_MIN],
   ['lockTtl', TTL_MS_MIN],
+  ['outageGrace', TTL_MS_MIN],
   ['checkInterval', WAIT_MS_MIN],
   ['connectTimeout', WAIT_MS_MIN],
   ['handoverTimeout', WAIT_MS_MIN],

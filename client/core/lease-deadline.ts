@@ -33,7 +33,8 @@ export function elapsedAtMost(from: Moment, to: Moment): number {
  * Whether the client can rely on a lease.
  *
  * - `held`: the lease has not expired.
- * - `atRisk`: the wall clock suggests that the machine was suspended. Do not rely on the lease until it is renewed.
+ * - `atRisk`: the lease may have expired, and awaits the cluster's confirmation. Either its `outageGrace` is running, or
+ *   the wall clock suggests that the machine was suspended.
  * - `lost`: the lease was revoked, or has or may have expired. This state is final.
  */
 export type LeaseState = 'held' | 'atRisk' | 'lost';
@@ -43,11 +44,13 @@ export class LeaseDeadline {
   #ttlMs: number;
   #isLost = false;
   readonly #graceMs: number;
+  readonly #outageGraceMs: number;
   /** When the connection to which the lease was bound broke, unless a renewal has succeeded since. */
   disconnectedAt: Moment | undefined;
 
   /** `sent` is the time just before the first attempt to grant the lease, and `ttlMs` is the granted TTL. */
-  constructor(sent: Moment, ttlMs: number, graceMs = Infinity) {
+  constructor(sent: Moment, ttlMs: number, graceMs = Infinity, outageGraceMs = 0) {
+    this.#outageGraceMs = outageGraceMs;
     this.#graceMs = graceMs * GRACE_SHARE;
     this.#sent = sent;
     this.#ttlMs = ttlMs;
@@ -67,7 +70,7 @@ export class LeaseDeadline {
 
   /** Returns the state at `at`. `lost` is final, because another client may already hold the lease's locks. */
   state(at: Moment): LeaseState {
-    if (!this.#isLost && at.now >= this.#at) this.#isLost = true;
+    if (!this.#isLost && at.now >= this.lostAt) this.#isLost = true;
     if (this.#isLost) return 'lost';
     return this.#remaining(at) > 0 ? 'held' : 'atRisk';
   }
@@ -79,7 +82,7 @@ export class LeaseDeadline {
 
   /** The monotonic time at which the lease is lost unless it is renewed. */
   get lostAt(): number {
-    return this.#isLost ? -Infinity : this.#at;
+    return this.#isLost ? -Infinity : this.expiresAt + this.#outageGraceMs;
   }
 
   /** When the next renewal is due: a third of the TTL after the last successful renewal was sent. */
@@ -91,7 +94,8 @@ export class LeaseDeadline {
     return this.#ttlMs;
   }
 
-  get #at(): number {
+  /** The monotonic time from which the cluster may have ended the lease. */
+  get expiresAt(): number {
     const graceEndsAt = (this.disconnectedAt?.now ?? Infinity) + this.#graceMs;
     return Math.min(graceEndsAt, this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT));
   }

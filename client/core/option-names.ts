@@ -39,6 +39,7 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ...[
     'ttl',
     'releaseOnDisconnect',
+    'outageGrace',
     'priority',
     'lockDelay',
     'metadata',

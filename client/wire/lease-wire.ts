@@ -23,6 +23,8 @@ const EMPTY = Buffer.alloc(0);
 
 export interface Granted extends Renewed {
   readonly revision: Revision;
+  /** Whether the cluster has stored an outage grace with the lease. */
+  readonly hasOutageGrace: boolean;
 }
 
 /** Returns a positive lease ID. A client that chooses the ID can use the lease without waiting for the grant. */
@@ -31,20 +33,23 @@ export function randomLeaseId(random: Random): LeaseId {
 }
 
 /** Returns a LeaseGrant request. The TTL is rounded up to whole seconds. Without `id`, the server chooses one. */
-export function leaseGrant(ttlMs: number, id?: LeaseId): Request<Granted> {
+export function leaseGrant(ttlMs: number, id?: LeaseId, outageGraceMs?: number): Request<Granted> {
+  const build = (): Request<Granted> => leaseGrant(ttlMs, id);
   const message = LeaseGrantRequest.fromPartial({
     ID: id === undefined ? 0n : leaseIdNumber(id),
     TTL: BigInt(Math.ceil(Math.min(ttlMs, Number.MAX_SAFE_INTEGER) / 1_000)),
+    outageGraceMs,
   });
   return {
     kind: 'leaseGrant',
     isWrite: true,
     body: bufferFrom(LeaseGrantRequest.encode(message).finish()),
     decode(reader) {
-      const { ID, TTL } = readResponse(LeaseGrantResponse, reader);
+      const { ID, TTL, outageGraceMs: storedMs = 0 } = readResponse(LeaseGrantResponse, reader);
       const { revision } = reader;
-      return { id: leaseIdFrom(ID), ttlMs: Number(TTL) * 1_000, revision };
+      return { id: leaseIdFrom(ID), ttlMs: Number(TTL) * 1_000, revision, hasOutageGrace: storedMs > 0 };
     },
+    ...(outageGraceMs !== undefined && { fallback: { codes: () => ['UNIMPLEMENTED'], isBarrier: () => false, build } }),
   };
 }
 

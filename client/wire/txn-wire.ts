@@ -37,7 +37,11 @@ type KeyCondition = { readonly key: Bytes; readonly is: Relation } & (
 );
 
 /** A transaction runs only if its guard is still held: a lock `name`, or a `key` written at revision `token`. */
-export type Guard = { readonly token: number } & ({ readonly name: Buffer } | { readonly key: string });
+export type Guard = {
+  readonly token: number;
+  /** The default timeout of the transaction, if the guard's lease has an outage grace. */
+  readonly waitMs?: number | undefined;
+} & ({ readonly name: Buffer } | { readonly key: string });
 
 export type TxnOp =
   | { readonly kind: 'put'; readonly key: Bytes; readonly value: Bytes; readonly options: PutFields }

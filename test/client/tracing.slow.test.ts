@@ -209,6 +209,7 @@ const lease: Fields<LeaseEvent> = {
   askedMs: true,
   remainingMs: true,
   isDisconnected: true,
+  outageGraceMs: true,
 };
 const grant: Fields<GrantTrace> = {
   target: true,

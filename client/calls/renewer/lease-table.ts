@@ -14,9 +14,10 @@ export const LEASES_MAX = 4_096;
 
 /**
  * The number of shared-memory cells per lease: a seqlock version, the send time of the last renewal on the monotonic
- * clock (microseconds) and on the wall clock (ms), the TTL (ms), and the time of a disconnect on both clocks, or 0.
+ * clock (microseconds) and on the wall clock (ms), the TTL (ms), the time of a disconnect on both clocks, or 0, and
+ * the number of lapses.
  */
-const FIELDS = 6;
+const FIELDS = 7;
 const TICK = LEASES_MAX * FIELDS;
 
 export interface Renewal {
@@ -25,6 +26,8 @@ export interface Renewal {
   readonly ttlMs: number;
   /** When the lease's connection broke after this renewal, if that started a grace period. */
   readonly disconnectedAt?: Moment | undefined;
+  /** See `HeldLease.lapses`. */
+  readonly lapses?: number;
 }
 
 /** Converts to microseconds, rounding down so that a renewal never appears newer than it is. */
@@ -49,7 +52,7 @@ export class LeaseTable {
     return milliseconds(Atomics.load(this.#cells, TICK));
   }
 
-  write(slot: number, { sent, ttlMs, disconnectedAt }: Renewal): void {
+  write(slot: number, { sent, ttlMs, disconnectedAt, lapses = 0 }: Renewal): void {
     const at = slot * FIELDS;
     Atomics.add(this.#cells, at, 1n);
     Atomics.store(this.#cells, at + 1, microseconds(sent.now));
@@ -57,6 +60,7 @@ export class LeaseTable {
     Atomics.store(this.#cells, at + 3, BigInt(Math.floor(ttlMs)));
     Atomics.store(this.#cells, at + 4, microseconds(disconnectedAt?.now ?? 0));
     Atomics.store(this.#cells, at + 5, BigInt(Math.floor(disconnectedAt?.wall ?? 0)));
+    Atomics.store(this.#cells, at + 6, BigInt(lapses));
     Atomics.add(this.#cells, at, 1n);
   }
 
@@ -71,6 +75,9 @@ export class LeaseTable {
     const brokeAt = milliseconds(Atomics.load(this.#cells, at + 4));
     const disconnectedAt =
       brokeAt === 0 ? undefined : { now: brokeAt, wall: Number(Atomics.load(this.#cells, at + 5)) };
-    return Atomics.load(this.#cells, at) === version ? { sent: { now, wall }, ttlMs, disconnectedAt } : undefined;
+    const lapses = Number(Atomics.load(this.#cells, at + 6));
+    return Atomics.load(this.#cells, at) === version
+      ? { sent: { now, wall }, ttlMs, disconnectedAt, lapses }
+      : undefined;
   }
 }

@@ -44,7 +44,7 @@ function keep({ slot, granted, login }: Extract<ToRenewer, { readonly kind: 'kee
   if (login !== undefined) connectivity.authenticator?.adopt(login);
   const lease: KeptLease = keeper.keep(granted, {
     onRenewed(marginMs, sent) {
-      table.write(slot, { sent, ttlMs: lease.ttlMs });
+      table.write(slot, { sent, ttlMs: lease.ttlMs, lapses: lease.lapses });
       post({ kind: 'renewed', slot, marginMs });
     },
     onBinding: (isBound) => post({ kind: 'binding', slot, isBound }),

@@ -29,18 +29,21 @@ export class WorkerLease implements HeldLease {
   readonly slot: number;
   readonly events: LeaseEvents;
   readonly hasBinding: boolean;
+  /** The count at the last access of the deadline. */
+  lapses = 0;
   readonly #table: LeaseTable;
   readonly #deadline: LeaseDeadline;
   #timer: Timer | undefined;
   #isAtRisk = false;
   #isOver = false;
 
-  constructor({ id, sent, ttlMs, graceMs }: GrantedLease, slot: number, table: LeaseTable, events: LeaseEvents) {
+  constructor(granted: GrantedLease, slot: number, table: LeaseTable, events: LeaseEvents) {
+    const { id, sent, ttlMs, graceMs, outageGraceMs } = granted;
     this.id = id;
     this.slot = slot;
     this.events = events;
     this.#table = table;
-    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs);
+    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs, outageGraceMs);
     this.hasBinding = graceMs !== undefined;
     // Defer the first check, so that `onLost` cannot fire before the caller has received the lease.
     this.#timer = sharedClock.setTimer(() => this.#check(), 0);
@@ -54,7 +57,7 @@ export class WorkerLease implements HeldLease {
     const isAtRisk = now >= riskAt;
     if (isAtRisk && !this.#isAtRisk) this.events.onRisk(this.remainingMs);
     this.#isAtRisk = isAtRisk;
-    const nextAt = isAtRisk ? this.#deadline.lostAt : riskAt;
+    const nextAt = isAtRisk ? Math.min(this.#deadline.lostAt, now + this.ttlMs / 3) : riskAt;
     this.#timer = sharedClock.setTimer(() => this.#check(), Math.max(1, nextAt - now));
   }
 
@@ -96,6 +99,7 @@ export class WorkerLease implements HeldLease {
     if (renewal === undefined || this.#isOver) return;
     this.#deadline.renewed(renewal.sent, renewal.ttlMs);
     this.#deadline.disconnectedAt = renewal.disconnectedAt;
+    this.lapses = renewal.lapses ?? 0;
   }
 }
 

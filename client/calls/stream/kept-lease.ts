@@ -26,6 +26,8 @@ export interface HeldLease {
   readonly ttlMs: number;
   /** Whether the grace period of `releaseOnDisconnect` is running. */
   readonly isDisconnected: boolean;
+  /** How many renewals have succeeded only after the TTL. */
+  readonly lapses: number;
 }
 
 /** A newly granted lease, with the data needed to compute its deadline. */
@@ -36,6 +38,7 @@ export interface GrantedLease {
   readonly ttlMs: number;
   /** The grace period of `releaseOnDisconnect`, or undefined without that option. */
   readonly graceMs?: number | undefined;
+  readonly outageGraceMs?: number | undefined;
 }
 
 export interface LeaseEvents {
@@ -59,6 +62,7 @@ export class KeptLease implements HeldLease {
   readonly #deadline: LeaseDeadline;
   /** True from the time that a renewal is due until one succeeds. */
   isRenewing = false;
+  lapses = 0;
   /** When the newest acknowledged renewal was sent, and how long it took. */
   #acknowledged: Moment;
   #responseMs = 0;
@@ -69,9 +73,9 @@ export class KeptLease implements HeldLease {
   /** Undefined without `releaseOnDisconnect`. */
   readonly binding: LeaseBinding<object> | undefined;
 
-  constructor({ id, sent, ttlMs, graceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
+  constructor({ id, sent, ttlMs, graceMs, outageGraceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
     this.id = id;
-    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs);
+    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs, outageGraceMs);
     this.binding = graceMs === undefined ? undefined : new LeaseBinding(graceMs);
     this.#acknowledged = sent;
     this.#clock = clock;
@@ -101,7 +105,7 @@ export class KeptLease implements HeldLease {
     return this.#isOver;
   }
 
-  /** When the next renewal is due: immediately if the machine seems to have been suspended (state `atRisk`). */
+  /** When the next renewal is due: immediately in the state `atRisk`. */
   get dueAt(): number {
     return this.state === 'atRisk' ? -Infinity : this.#deadline.renewAt;
   }
@@ -119,14 +123,16 @@ export class KeptLease implements HeldLease {
     return this.#clock.now() + 2 >= this.#deadline.renewAt + this.responseTimeoutMs ? this.ttlMs / 12 : Infinity;
   }
 
-  get lostAt(): number {
-    return this.#deadline.lostAt;
+  /** The next deadline. An outage grace has one per TTL, because the leader waits that long for returning clients. */
+  get deadlineAt(): number {
+    const { expiresAt, lostAt, ttlMs } = this.#deadline;
+    return Math.min(lostAt, expiresAt + ttlMs * Math.max(0, Math.ceil((this.#clock.now() - expiresAt) / ttlMs)));
   }
 
   /** When the lease needs a fresh connection, if no stream has renewed it by then. */
   get dialAt(): number {
     const since = this.#deadline.disconnectedAt ?? this.#acknowledged;
-    return freshDialAt(this.lostAt, this.lostAt - since.now);
+    return freshDialAt(this.deadlineAt, this.#deadline.expiresAt - since.now);
   }
 
   /** Starts the timers after a grant or a renewal. */
@@ -187,6 +193,7 @@ export class KeptLease implements HeldLease {
     if (this.isDisconnected || (sent !== this.#acknowledged && sent.now >= this.#acknowledged.now)) {
       this.#deadline.disconnectedAt = undefined;
       this.isRenewing = false;
+      if (marginMs === 0) this.lapses += 1;
       this.#acknowledged = sent;
       this.#responseMs = this.#clock.now() - sent.now;
       this.#events.onRenewed(marginMs, sent);

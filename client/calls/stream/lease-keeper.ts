@@ -98,7 +98,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       // The other leases share the dial of the lease that expires first.
       leaseDialAt: () => {
         let first: KeptLease | undefined;
-        for (const lease of this.#leases.values()) if (lease.lostAt < (first?.lostAt ?? Infinity)) first = lease;
+        for (const lease of this.#leases.values())
+          if (lease.deadlineAt < (first?.deadlineAt ?? Infinity)) first = lease;
         return first?.dialAt;
       },
     });

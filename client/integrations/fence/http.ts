@@ -1,5 +1,6 @@
 /** Sends and checks fencing tokens over HTTP, in the header `Fencing-Token: NAME;TOKEN`. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { assertClaim, type Claim } from './claim.js';
 
@@ -15,7 +16,7 @@ const HEADER = 'Fencing-Token';
  */
 export function fencingHeader(claim: Claim): { readonly 'Fencing-Token': string } {
   assertClaim(claim);
-  claim.grant.assertHeld();
+  assertNotLost(claim.grant);
   return { [HEADER]: `${encodeURIComponent(claim.name).replaceAll('%2F', '/')};${claim.grant.token}` };
 }
 

@@ -1,4 +1,5 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
+import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import {
@@ -89,7 +90,7 @@ export async function fencedRedis(
   const words = commands.flatMap(([command, , ...rest]) => {
     return [String(1 + rest.length), command, ...rest.map((word) => argumentOf(command, word))];
   });
-  claim.grant.assertHeld();
+  assertNotLost(claim.grant);
   const header = [String(claim.grant.token), mark];
   const run = async (script: string, scriptKeys: readonly (string | Buffer)[]): Promise<readonly unknown[]> =>
     repliesOf(claim, await evaluate(redis, script, scriptKeys, [...header, ...words]).catch(failed));

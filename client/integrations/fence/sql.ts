@@ -2,6 +2,7 @@
  * SQL transactions guarded by a lock. Each stores its fencing token before it reads, so no earlier lock holder can
  * change what it has read.
  */
+import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, messageOf, propertyOf, QuorateError } from '../../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import { lend } from './lent-connection.js';
@@ -66,7 +67,7 @@ export async function fenced<Result>(
   assertPool(pool);
   assertClaim(claim);
   const level = isolationLevelOf(options);
-  claim.grant.assertHeld();
+  assertNotLost(claim.grant);
   // The casts are safe because each overload pairs a driver's pool with a callback for its connection type.
   if ('getConnection' in pool) {
     const connection = await pool.getConnection();
@@ -90,7 +91,7 @@ async function run<Result>(transaction: SqlTransaction, claim: Claim, body: () =
     await begin(transaction, claim);
     result = await body();
     await transaction.assertOpen();
-    claim.grant.assertHeld();
+    assertNotLost(claim.grant);
   } catch (error) {
     await abandon(transaction);
     throw error;
@@ -107,7 +108,7 @@ async function run<Result>(transaction: SqlTransaction, claim: Claim, body: () =
 async function begin(transaction: SqlTransaction, claim: Claim): Promise<void> {
   for (let conflicts = 0; ; conflicts += 1) {
     // Check the lock again, because waiting for the connection or for another transaction may have taken long.
-    claim.grant.assertHeld();
+    assertNotLost(claim.grant);
     await transaction.begin();
     try {
       if (!(await transaction.claim(claim.name, claim.grant.token))) throw fencedOff(claim);

@@ -30,6 +30,7 @@ const JOB = 'quorate:job';
 const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
   ttl: true,
   releaseOnDisconnect: true,
+  outageGrace: true,
   value: true,
   stopTimeout: true,
   forceResign: true,

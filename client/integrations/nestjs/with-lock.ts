@@ -31,6 +31,7 @@ const WITH_LOCK_OPTIONS: NamesOf<WithLockOptions> = {
   stopTimeout: true,
   ttl: true,
   releaseOnDisconnect: true,
+  outageGrace: true,
   priority: true,
   lockDelay: true,
   metadata: true,

@@ -12,6 +12,7 @@ import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.j
 import type { LeaseId } from '../../core/ids.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
+import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, isUnavailable, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
@@ -31,7 +32,7 @@ import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
-import type { LeaseUse } from '../runtime/lease-pool.js';
+import type { LeaseKind, LeaseUse } from '../runtime/lease-pool.js';
 import type { EndLoop } from '../runtime/closing.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
@@ -59,7 +60,7 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
 export const STARTS_LATER = Symbol('starts later');
 
 /** Options for acquiring a lock or semaphore permits. */
-export interface AcquireOptions extends DisconnectOptions {
+export interface AcquireOptions extends DisconnectOptions, OutageOptions {
   /** The TTL of the lock's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
   readonly ttl?: number;
   /** Attaches the lock to this lease instead of one that the client manages. Do not combine it with `ttl`. */
@@ -98,6 +99,7 @@ export const RESERVED_TOKENS = 256;
 export const ACQUIRE_OPTIONS: NamesOf<AcquireOptions> = {
   ttl: true,
   releaseOnDisconnect: true,
+  outageGrace: true,
   lease: true,
   timeout: true,
   signal: true,
@@ -135,6 +137,9 @@ export function tryGrant(
   const grace = graceOf(options);
   if (lease !== undefined && options.releaseOnDisconnect !== undefined && grace !== lease.graceMs)
     throw invalidArgument('releaseOnDisconnect differs from that of the given lease: pass it to client.lease.grant');
+  const outageGrace = outageGraceOf(options);
+  if (lease !== undefined && options.outageGrace !== undefined && outageGrace !== lease.outage?.ms)
+    throw invalidArgument('outageGrace differs from that of the given lease: pass it to client.lease.grant');
   // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.
   if (spec.weight !== undefined) checkInteger('weight', spec.weight, 1, UINT32_MAX);
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
@@ -154,7 +159,7 @@ export function tryGrant(
       const call = { spec, mayWait, options, keys, signal, deadlineAt, tracer, leave };
       const acquiring =
         lease === undefined
-          ? attemptWithPool(deps, call, ttl, grace)
+          ? attemptWithPool(deps, call, ttl, { grace, outageGrace })
           : attemptOnce(deps, newAttempt(deps, call), { lease, isRetired: false, end: () => undefined });
       acquiring.catch(leave);
       return acquiring;
@@ -226,7 +231,7 @@ function attemptWithPool(
   deps: GrantDeps,
   call: AcquireCall,
   ttl: number,
-  grace: number | undefined,
+  { grace, outageGrace }: LeaseKind,
 ): Promise<Grant | null> {
   const { spec, signal } = call;
   const { lockDelay } = call.options;
@@ -240,8 +245,9 @@ function attemptWithPool(
     return early;
   };
   // A steal cannot be withdrawn, and `releaseOnDisconnect` covers a lock only once its lease is bound to a connection.
-  const sendEarly = spec.steal === true || grace !== undefined ? undefined : send;
-  const options = { ttl, grace, lockDelay, nameCount: spec.names.length, timeout, signal, sendEarly };
+  // A lease request with `outageGrace` may have to be repeated without it.
+  const sendEarly = spec.steal === true || (grace ?? outageGrace) !== undefined ? undefined : send;
+  const options = { ttl, grace, outageGrace, lockDelay, nameCount: spec.names.length, timeout, signal, sendEarly };
   return underSharedLease(deps, options, (use) => {
     const sent = early?.isWithdrawn === false ? early : undefined;
     early = undefined;
@@ -280,6 +286,7 @@ async function attemptOnce(
         : await underLease(lease, attempt.signal, (signal) =>
             readValues(deps, keys, { signal, timeout: Math.max(1, deadlineAt - deps.clock.now()) }),
           );
+    if (lease.isInGrace) await whenDecided(deps, attempt, lease, token);
     lease.assertAlive();
     checkToken(token);
     const { names, keep } = spec;
@@ -322,6 +329,16 @@ async function attemptOnce(
   }
 }
 
+/** Waits for the confirmation of a lock that has arrived in the outage grace of its lease. */
+async function whenDecided({ clock }: GrantDeps, attempt: Attempt, lease: Lease, token: number): Promise<void> {
+  let isLost = false;
+  const guards = [{ name: attempt.spec.names[0] as Buffer, token }];
+  const forget = lease.outage?.add({ guards, onLost: () => void (isLost = true) });
+  const timeout = Math.max(1, attempt.deadlineAt - clock.now());
+  await lease.whenDecided({ signal: attempt.signal, timeout }).finally(forget);
+  if (isLost) throw new QuorateError('GRANT_LOST', { detail: 'the lock was removed during an outage' });
+}
+
 interface Granted {
   readonly response: Omit<AcquireResponse, 'place' | 'holder'>;
   readonly hasWaited: boolean;
@@ -342,6 +359,7 @@ async function queued(
   if (spec.turn?.isNext() === false) clock.defer(() => hasTurn || attempt.leave());
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
   hasTurn = true;
+  if (lease.isInGrace) await lease.whenDecided({ signal, timeout: Math.max(1, deadlineAt - clock.now()) });
   lease.assertAlive();
   const sentAt = clock.now();
   const retryIf = (error: QuorateError): boolean => {

@@ -118,7 +118,9 @@ export class CachedLock {
     this.#entry = entry;
     const onLost = (): void => this.#end(entry);
     const forgetLease = onAbort(use.lease.signal, onLost);
+    const forgetHolding = use.lease.outage?.add({ guards: [{ name, token }], onLost });
     const forget = (): void => {
+      forgetHolding?.();
       cachedLocks.count -= 1;
       forgetLease();
     };
@@ -179,6 +181,7 @@ export class CachedLock {
 function hasSameOptions(a: AcquireOptions, b: AcquireOptions): boolean {
   return (
     a.ttl === b.ttl &&
+    a.outageGrace === b.outageGrace &&
     a.lease === b.lease &&
     a.lockDelay === b.lockDelay &&
     a.metadata === b.metadata &&

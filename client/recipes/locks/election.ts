@@ -9,7 +9,7 @@ import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
@@ -23,6 +23,7 @@ import type { Grant, GrantState } from './grant.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { afterAbort, checkStopTimeout } from '../runtime/stopping.js';
+import { isUnreachable } from '../runtime/unreachable.js';
 import { startWhenHeld } from './run-under.js';
 import { enforceStopTimeout, OVERRUN_MS } from './stop-timeout.js';
 
@@ -97,6 +98,10 @@ export class Term {
   /** Throws GRANT_LOST or LEASE_AT_RISK unless this candidate still leads. See {@link Grant.assertHeld}. */
   assertHeld(): void {
     this.#grant.assertHeld();
+  }
+  /** Waits while the leadership is at risk. See {@link Grant.whenHeld}. */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return this.#grant.whenHeld(options);
   }
   /** Publishes a new value to observers. Rejects with GRANT_LOST or GRANT_NOT_FOUND if the term has ended. */
   proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
@@ -178,7 +183,8 @@ export class Election {
 
   /**
    * Campaigns, runs `body` as the leader, then resigns and returns the result of `body`. If the term is lost, campaigns
-   * again and reruns `body`, once the previous run has settled.
+   * again and reruns `body`, once the previous run has settled. With `outageGrace`, it also does so if `body` fails
+   * because the cluster is unreachable.
    *
    * Rejects with the error that `body` throws while it leads, with TERM_OVERRUN if `body` outlives a lost term by
    * `stopTimeout`, with GRANT_OWNED if this object is already in `lead`, or with CANCELED or CLOSED.
@@ -251,7 +257,7 @@ export class Election {
       });
     try {
       const result = await this.#settled(work, grant, options);
-      const loss = await grant.leave(this.#deps.timeoutMs);
+      const loss = await grant.finish(this.#deps.timeoutMs);
       // A callback that was stopped by `close` may have returned early, so its result does not count.
       return term.isStopped || loss !== undefined ? { kind: 'lost' } : { kind: 'done', result };
     } catch (error) {
@@ -259,7 +265,10 @@ export class Election {
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
         return { kind: 'lost' };
       }
+      const isOutage = grant.outlastsOutage && options.signal?.aborted !== true && isUnreachable(this.#deps, error);
+      if (isOutage) this.#deps.logger.warn(`the leader of ${grant.label} campaigns again: ${messageOf(error)}`);
       await grant.leave(this.#deps.timeoutMs).catch(() => undefined);
+      if (isOutage) return { kind: 'lost' };
       if (term.isStopped && !isQuorateError(error, 'TERM_OVERRUN')) return { kind: 'lost' };
       throw error;
     }

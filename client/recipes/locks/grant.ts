@@ -8,6 +8,7 @@ import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
+import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
@@ -21,7 +22,7 @@ import { releaseAbandoned, release } from './release.js';
 import type { GrantTracer } from './grant-trace.js';
 import { entryOf, type GrantValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import { underLease } from '../runtime/under-lease.js';
+import { underLease, whenHeld } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
 import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
 import { LazyAbortController } from '../runtime/stopping.js';
@@ -29,7 +30,8 @@ import { LazyAbortController } from '../runtime/stopping.js';
 /**
  * The state of a {@link Grant}, a held lock or semaphore permit.
  * - `held`: its lease is being renewed on time.
- * - `jeopardy`: keepalives are failing, and the lock will be lost unless one succeeds soon.
+ * - `jeopardy`: keepalives are failing, and the lock will be lost unless one succeeds soon. During an `outageGrace`,
+ *   another client may already hold it.
  * - `lost`: another client may hold the lock. This state is final.
  * - `released`: the lock was released, or its release is in progress. See also {@link Grant.releaseOp}.
  */
@@ -81,6 +83,7 @@ export class Grant implements AsyncDisposable {
   readonly #args: GrantArgs;
   readonly #watchTimer: Timer;
   readonly #forgetLease: (() => void) | undefined;
+  readonly #forgetHolding: (() => void) | undefined;
   readonly #watching = new LazyAbortController();
   #wanted: AbortController | undefined;
   #hasLocalWaiter = false;
@@ -109,6 +112,10 @@ export class Grant implements AsyncDisposable {
     args.tracer?.granted(args.token);
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     if (args.startsLater !== true) this.start();
+    this.#forgetHolding = this.#lease.outage?.add({
+      guards: this.guards,
+      onLost: (failure) => this.#on(failure === undefined ? 'gone' : 'forfeit', failure),
+    });
     this.#forgetLease = onAbort(this.#lease.signal, () => {
       const isOutlasted = this.#fate.startsWith('releasing') && this.#hasProof;
       this.#on(isOutlasted ? 'provedByLease' : 'leaseEnded', this.#leaseLoss);
@@ -169,8 +176,8 @@ export class Grant implements AsyncDisposable {
   }
 
   /**
-   * Throws GRANT_LOST if the grant was lost or released, or LEASE_AT_RISK if the machine appears to have been
-   * suspended. It reads the clock, so it is correct even after a blocked event loop. It can miss a recent forced
+   * Throws GRANT_LOST if the grant was lost or released, or LEASE_AT_RISK during the `outageGrace` and after a
+   * suspend. It reads the clock, so it is correct even after a blocked event loop. It can miss a recent forced
    * release by an operator, which only {@link Txn.require} detects reliably.
    */
   assertHeld(): void {
@@ -184,6 +191,19 @@ export class Grant implements AsyncDisposable {
       if (!isQuorateError(error, 'LEASE_LOST')) throw error;
       throw new QuorateError('GRANT_LOST', { detail: this.#leaseLoss, cause: error });
     }
+  }
+
+  /**
+   * Waits while the lock is at risk, as during its `outageGrace`, and resolves once {@link Grant.assertHeld} passes.
+   * There is no default timeout.
+   *
+   * @throws GRANT_LOST, DEADLINE_EXCEEDED or CANCELED.
+   * @example
+   * await lock.whenHeld({ signal: lock.stopSignal });
+   * await sendInvoice();
+   */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return whenHeld(this.#lease, this, options, this.#watching.signal);
   }
 
   /**
@@ -289,7 +309,9 @@ export class Grant implements AsyncDisposable {
   /** @internal */
   get guards(): readonly Guard[] {
     // The names of a grant are held and lost together, so one comparison proves all of them.
-    return this.#args.names.slice(0, 1).map((name) => ({ name, token: this.token }));
+    return this.#args.names
+      .slice(0, 1)
+      .map((name) => ({ name, token: this.token, waitMs: this.#lease.outage?.waitMs }));
   }
 
   /** @internal */
@@ -347,10 +369,21 @@ export class Grant implements AsyncDisposable {
     return new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
   }
 
+  /** @internal Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
+  finish(timeout: number): Promise<QuorateError | undefined> {
+    const leave = (): Promise<QuorateError | undefined> => this.leave(timeout);
+    return this.#lease.isInGrace ? this.whenHeld({ signal: this.stopSignal }).then(leave, leave) : leave();
+  }
+
+  /** @internal Whether the lock has `outageGrace`. */
+  get outlastsOutage(): boolean {
+    return this.#lease.outage !== undefined;
+  }
+
   /** @internal */
   async proclaim(value: Buffer, options: CallOptions): Promise<void> {
     checkOptions(this.#args.deps, 'term.proclaim', options, CALL_OPTIONS);
-    this.assertHeld();
+    assertNotLost(this);
     const { deps, attempt } = this.#args;
     this.#proclaimed += 1;
     const place = this.#proclaimed;
@@ -462,6 +495,7 @@ export class Grant implements AsyncDisposable {
       this.#watchTimer.cancel();
       this.#watching.abort(() => 'ended');
       this.#forgetLease?.();
+      this.#forgetHolding?.();
     }
     if (this.#loss !== undefined) this.#abortSignals(this.#loss, isLost);
     if (cleanup === 'gone') use.end(true);

@@ -49,6 +49,9 @@ export function release(
 ): Promise<boolean> {
   return underLease(lease, options.signal, (signal) =>
     withRetries(deps, { ...options, signal, retryIf: isUnavailableOrBusy }, async (callOptions, isInDoubt) => {
+      // Only under a confirmed lease does a missing request show that an earlier release has removed it.
+      if (lease.isInGrace && !isInDoubt)
+        await lease.whenDecided({ ...callOptions, timeout: Math.max(1, callOptions.timeout ?? Infinity) });
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
       // If an earlier release request had an unknown outcome and this retry finds nothing to release, assume that the
       // earlier request released the lock.

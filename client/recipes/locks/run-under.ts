@@ -154,7 +154,7 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
           forgetStop();
           forgetLoss();
         });
-        loss = await grant.leave(timeoutMs);
+        loss = await grant.finish(timeoutMs);
         if (loss === undefined) return result;
       } catch (error) {
         // After a loss, the call may have rejected without waiting for the callback.

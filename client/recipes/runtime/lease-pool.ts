@@ -27,6 +27,7 @@ const IDLE_LEASES_MAX = 8;
 export interface LeaseKind {
   /** The grace period of `releaseOnDisconnect`. */
   readonly grace?: number | undefined;
+  readonly outageGrace?: number | undefined;
   readonly lockDelay?: number | undefined;
   /** The number of locks that this user acquires together. Users of one lease may differ in it. Default: 1. */
   readonly nameCount?: number;
@@ -106,6 +107,7 @@ export class LeasePool {
     try {
       if (shared.pendingId !== undefined) early = kind.sendEarly?.(shared.pendingId);
       if (early !== undefined) shared.early.add(early);
+      if (shared.lease?.isInGrace === true) await shared.lease.whenDecided({ timeout: Math.max(1, timeout), signal });
       const ready = signal?.aborted === true ? undefined : shared.lease;
       const lease = ready ?? (await withTimeout(this.#deps.clock, { timeout, signal }, shared.granted));
       lease.assertAlive();
@@ -134,11 +136,11 @@ export class LeasePool {
     }
   }
 
-  #shared(ttl: number, { grace, lockDelay = 0, takesOverKeys = false, sendEarly }: TakeOptions): Shared {
-    const isPlain = grace === undefined && lockDelay === 0 && !takesOverKeys;
+  #shared(ttl: number, { grace, outageGrace, lockDelay = 0, takesOverKeys = false, sendEarly }: TakeOptions): Shared {
+    const isPlain = grace === undefined && outageGrace === undefined && lockDelay === 0 && !takesOverKeys;
     // The cluster counts TTLs in whole seconds.
     const seconds = Math.ceil(ttl / 1_000);
-    const key = isPlain ? seconds : `${seconds} ${grace} ${lockDelay > 0} ${takesOverKeys}`;
+    const key = isPlain ? seconds : `${seconds} ${grace} ${outageGrace} ${lockDelay > 0} ${takesOverKeys}`;
     for (const known of this.#byKey.get(key) ?? []) if (known.lease?.state !== 'lost') return known;
     const pendingId = sendEarly && randomLeaseId(this.#deps.random);
     let isAgain = false;
@@ -155,7 +157,7 @@ export class LeasePool {
       }
       const chosen = isAgain ? undefined : pendingId;
       isAgain = true;
-      return this.#grant(ttl, grace, chosen, () => shared.users === 0);
+      return this.#grant(ttl, { grace, outageGrace }, chosen, () => shared.users === 0);
     });
     const shared: Shared = {
       key,
@@ -173,6 +175,8 @@ export class LeasePool {
         shared.lease = lease;
         shared.pendingId = undefined;
         onAbort(lease.signal, () => (takesOverKeys ? this.#drop(shared) : this.#revoke(shared)));
+        // After an update of the cluster, new users get a lease whose grace the leader knows.
+        if (lease.outage?.isStored === false) this.#retireLater(shared, lease);
       },
       () => {
         // The LeaseGrant request failed, so there is no lease to revoke and no idle timer is needed.
@@ -181,6 +185,11 @@ export class LeasePool {
       },
     );
     return shared;
+  }
+
+  #retireLater(shared: Shared, { signal }: Lease): void {
+    const timer = this.#deps.clock.setTimer(() => this.#leave(shared, 0, false), IDLE_MS_MAX);
+    onAbort(signal, () => timer.cancel());
   }
 
   /** Idempotent. A failure retires the lease. */
@@ -196,13 +205,14 @@ export class LeasePool {
   /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
   async #grant(
     ttl: number,
-    grace: number | undefined,
+    { grace, outageGrace }: LeaseKind,
     id: LeaseId | undefined,
     isUnused: () => boolean,
   ): Promise<Lease> {
     try {
       return await this.#leases.grant({
         ttl,
+        outageGrace,
         [CHOSEN_ID]: id,
         [IS_UNUSED]: isUnused,
         timeout: Math.min(this.#grantMs, ttl),

@@ -25,6 +25,21 @@ export async function underLease<Result>(
   }
 }
 
+/** Implements `whenHeld` for a lock, job or partition on `lease`. `ended` aborts when `owner` is lost or released. */
+export function whenHeld(
+  lease: Lease,
+  owner: { assertHeld(): void },
+  options: CallOptions,
+  ended: AbortSignal,
+): Promise<void> {
+  return withLinkedSignal([options.signal, ended], (signal) =>
+    lease.whenDecided({ ...options, signal }, () => owner.assertHeld()),
+  ).catch((error: unknown) => {
+    if (ended.aborted) owner.assertHeld();
+    throw error;
+  });
+}
+
 export interface SharedLeaseDeps extends RetryDeps {
   readonly pool: LeasePool;
 }

@@ -46,9 +46,9 @@ type NoRecipe =
 type Recipes = {
   [Name in Exclude<keyof Client, NoRecipe | symbol>]: ReturnType<Client[Name]>;
 } & {
-  readonly grant: Omit<Grant, 'forfeit' | 'handOver' | 'proclaim' | 'leave' | 'endTxn'>;
+  readonly grant: Omit<Grant, 'forfeit' | 'handOver' | 'proclaim' | 'leave' | 'endTxn' | 'finish' | 'whenHeld'>;
   readonly presence: Presence;
-  readonly term: Omit<Term, 'leave'>;
+  readonly term: Omit<Term, 'leave' | 'whenHeld'>;
 };
 type CallOf<Recipe> = {
   [Name in keyof Recipe]: Recipe[Name] extends (...args: never[]) => PromiseLike<unknown> | AsyncIterable<unknown>

@@ -1,0 +1,85 @@
+/**
+ * Confirms a lease with `outageGrace` after a lapse, which is a TTL without a renewal. The next renewal proves only the
+ * lease. A steal or a forced release leaves the lease alive, so the cluster must also check each token on it.
+ */
+import { retryLoop } from '../calls/retry-loop.js';
+import type { HeldLease } from '../calls/stream/kept-lease.js';
+import { isUnavailable, messageOf, type QuorateError } from '../core/quorate-error.js';
+import type { Guard } from '../wire/txn-wire.js';
+import type { RevokerDeps } from './lease-revoker.js';
+
+/** A lock, job or partition on a lease. */
+export interface Holding {
+  readonly guards: readonly Guard[];
+  /** Called if the cluster no longer has the holding, or with the `failure` that has prevented the check. */
+  onLost(failure: string | undefined): void;
+}
+
+export type GraceTerms = Pick<OutageGrace, 'ms' | 'isStored'>;
+
+export class OutageGrace {
+  readonly ms: number;
+  /** Whether the cluster has stored the grace, so that its leader waits for this client. */
+  readonly isStored: boolean;
+  readonly #deps: RevokerDeps;
+  readonly #kept: HeldLease;
+  readonly #signal: AbortSignal;
+  /** Each holding, with the number of lapses after which it was last checked. */
+  readonly #holdings = new Map<Holding, number>();
+  #confirmedLapses = 0;
+  #isConfirming = false;
+
+  /** `signal` aborts when the lease ends. */
+  constructor(deps: RevokerDeps, kept: HeldLease, { ms, isStored }: GraceTerms, signal: AbortSignal) {
+    this.isStored = isStored;
+    this.ms = ms;
+    this.#deps = deps;
+    this.#kept = kept;
+    this.#signal = signal;
+  }
+
+  /** Whether all holdings have been checked since the last lapse. */
+  get isConfirmed(): boolean {
+    return this.#confirmedLapses === this.#kept.lapses;
+  }
+
+  /** The longest time until the lease is either renewed or lost. */
+  get waitMs(): number {
+    return this.#kept.ttlMs + this.ms;
+  }
+
+  /** Has `holding` checked after each lapse, until the returned function is called. */
+  add(holding: Holding): () => void {
+    this.#holdings.set(holding, 0);
+    return () => void this.#holdings.delete(holding);
+  }
+
+  /** Checks the holdings if a lapse requires that, and then calls `onConfirmed`. Never rejects. */
+  async confirm(onConfirmed: () => void): Promise<void> {
+    if (this.#isConfirming || this.isConfirmed) return;
+    this.#isConfirming = true;
+    while (!this.isConfirmed) {
+      const { lapses } = this.#kept;
+      const due = [...this.#holdings].filter(([, checked]) => checked < lapses);
+      if (due.length === 0) this.#confirmedLapses = lapses;
+      else await Promise.all(due.map(([holding]) => this.#check(holding, lapses)));
+    }
+    this.#isConfirming = false;
+    onConfirmed();
+  }
+
+  async #check(holding: Holding, lapses: number): Promise<void> {
+    this.#holdings.set(holding, lapses);
+    const { caller, requests } = this.#deps;
+    const options = { signal: this.#signal, timeout: this.waitMs };
+    const retryIf = (error: QuorateError): boolean => error.retryable || isUnavailable(error);
+    let failure: string | undefined;
+    try {
+      const request = requests.guardedTxn(holding.guards, [], [], []);
+      if (await retryLoop(this.#deps, { ...options, retryIf }, () => caller.call(request, options))) return;
+    } catch (error) {
+      failure = `the cluster has not confirmed the token after an outage: ${messageOf(error)}`;
+    }
+    if (this.#holdings.delete(holding) && !this.#signal.aborted) holding.onLost(failure);
+  }
+}

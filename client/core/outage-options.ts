@@ -1,0 +1,49 @@
+/** The option `outageGrace`, which leases, locks and workers share. */
+import { type DisconnectOptions, graceOf } from './disconnect-options.js';
+import { checkInteger } from './numbers.js';
+import { invalidArgument, QuorateError } from './quorate-error.js';
+
+/** The option that lets fenced work continue while the cluster is unreachable. */
+export interface OutageOptions {
+  /**
+   * For how many milliseconds after its TTL an unrenewed lease is at risk instead of lost, up to a day. Meanwhile, no
+   * signal aborts and fenced writes continue, but `assertHeld` throws, because another process may have taken over. Use
+   * it only for fenced or idempotent work. It excludes `releaseOnDisconnect`. Default: 0.
+   */
+  readonly outageGrace?: number | undefined;
+}
+
+const OUTAGE_GRACE_MS_MAX = 86_400_000;
+/** A global symbol, because a fence can come from another copy of this package. */
+const IN_GRACE = Symbol.for('@quorate/client/in-outage-grace');
+
+/** Returns the outage grace in milliseconds, or undefined if the option is off. Throws INVALID_ARGUMENT. */
+export function outageGraceOf(options: OutageOptions & DisconnectOptions): number | undefined {
+  const { outageGrace } = options;
+  if (outageGrace === undefined || outageGrace === 0) return undefined;
+  checkInteger('outageGrace, in milliseconds,', outageGrace, 0, OUTAGE_GRACE_MS_MAX);
+  if (graceOf(options) === undefined) return outageGrace;
+  throw invalidArgument(
+    `outageGrace (${outageGrace}) cannot be combined with releaseOnDisconnect, which ends the lease when an outage begins`,
+  );
+}
+
+/** Returns the LEASE_AT_RISK error of a lease in its outage grace. */
+export function inGrace(lease: string): QuorateError {
+  const detail = `lease ${lease} is in its outageGrace, so another process may have taken over`;
+  return Object.defineProperty(new QuorateError('LEASE_AT_RISK', { detail }), IN_GRACE, {});
+}
+
+/** Returns whether `error` comes from `inGrace`. */
+export function isInGrace(error: unknown): boolean {
+  return IN_GRACE in Object(error);
+}
+
+/** Like `owner.assertHeld()`, but passes during the outage grace. It suits writes whose receiver checks the token. */
+export function assertNotLost(owner: { assertHeld(): void }): void {
+  try {
+    owner.assertHeld();
+  } catch (error) {
+    if (!isInGrace(error)) throw error;
+  }
+}
