@@ -82,3 +82,42 @@ describe('a subclass of Promise that a tracked call returns, and that is not awa
     expect(await cluster.advanceUntil(call)).toBe(1);
   });
 });
+
+describe('the rejection of a subclass of Promise that a tracked call returns', () => {
+  const error = new Error('the request failed');
+  const eager = (work: Work) => new Eager((resolve) => resolve(work()));
+  const wrapping = (work: Work) => new Wrapping(work());
+  const handled = (promise: Promise<unknown>) => {
+    promise.catch(() => undefined);
+    return promise;
+  };
+
+  it.each([
+    ['stays unhandled', eager, [error]],
+    ['stays unhandled in a field', wrapping, [error]],
+    ['is not reported if the dependency handles it', (work: Work) => handled(eager(work)), []],
+  ])('%s', async (_, promiseOf, expected) => {
+    const unhandled: unknown[] = [];
+    const listeners = process.listeners('unhandledRejection');
+    process.removeAllListeners('unhandledRejection').on('unhandledRejection', (reason) => unhandled.push(reason));
+    try {
+      await startCall((work) => promiseOf(() => work().then(() => Promise.reject(error))));
+      await sleep(0);
+    } finally {
+      process.removeAllListeners('unhandledRejection');
+      for (const listener of listeners) process.on('unhandledRejection', listener);
+    }
+    expect(unhandled).toEqual(expected);
+  });
+});
+
+it('a stalled event loop does not use up the wait for a subclass of Promise', async () => {
+  class Stalled extends Promise<unknown> {
+    override then(...stalledHandlers: []): Promise<never> {
+      return super.then<never>(...stalledHandlers);
+    }
+  }
+  const stall = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
+  const { counts } = await startCall((work) => new Stalled((resolve) => resolve(sleep(0).then(stall).then(work))));
+  expect(counts).toEqual({ started: 1, finished: 1 });
+});

@@ -4,17 +4,22 @@
  * virtual time: for a query, it costs only real time.
  */
 import * as timers from 'node:timers';
-import { types } from 'node:util';
+import { inspect, types } from 'node:util';
 import { currentInstance } from '../globals/instance.js';
 import type { Scheduler } from '../scheduler.js';
 import { fieldsOf, isStarted } from './values.js';
 
 /** Captured at import, because a test may install fake timers. */
-const { setTimeout, clearTimeout } = timers;
+const { setInterval, clearInterval } = timers;
 
-const WAIT_MS_MAX = 1_000;
-/** The classes whose promise has not settled by itself, by the source of `then`: each run may define a class again. */
-const lazyClasses = new Set<string>();
+const POLL_MS = 5;
+/** About a second. The limit counts polls, so that a stalled event loop does not use it up. */
+const POLLS_MAX = 200;
+/**
+ * The classes whose promise has not settled by itself, by the source of `then`: each run may define a class again.
+ * The function returns whether that promise has done so since.
+ */
+const lazyClasses = new Map<string, () => boolean>();
 /** The classes that have settled late once, and got a second chance. After that, they probably wait for virtual time. */
 const lateClasses = new Set<string>();
 const LAZY_CLASSES_MAX = 1_000;
@@ -28,27 +33,34 @@ export class PromiseSubclasses {
     this.#scheduler = scheduler;
   }
 
-  /** If `result` is a promise, stops virtual time until it settles or is released, for at most WAIT_MS_MAX. */
+  /** If `result` is a promise, stops virtual time until it settles or is released, for at most POLLS_MAX polls. */
   waitFor(result: unknown): void {
     if (!types.isPromise(result) || this.#releases.has(result)) return;
     const source = String(Reflect.get(result, 'then'));
+    if (lazyClasses.get(source)?.() === true && !lateClasses.has(source)) {
+      lazyClasses.delete(source);
+      lateClasses.add(source);
+    }
     if (lazyClasses.has(source)) return;
     const thaw = this.#scheduler.freeze();
     currentInstance.run(undefined, () => {
-      let isReleased = false;
-      const timer = setTimeout(() => {
-        if (lazyClasses.size + lateClasses.size < LAZY_CLASSES_MAX) lazyClasses.add(source);
-        thaw();
-      }, WAIT_MS_MAX);
-      const release = (): void => {
-        isReleased = true;
-        clearTimeout(timer);
+      const parts = [...(hasPromiseConstructor(result) ? [result] : []), ...fieldsOf(result).filter(isStarted)];
+      let wasSettledAtRelease: boolean | undefined;
+      const hasSettledByItself = (): boolean => wasSettledAtRelease ?? !parts.some(isPending);
+      const end = (): void => {
+        clearInterval(timer);
         thaw();
       };
-      this.#releases.set(result, release);
-      void Promise.allSettled([result, ...fieldsOf(result).filter(isStarted)].map(settlementOf)).then(() => {
-        if (!isReleased && !lateClasses.has(source) && lazyClasses.delete(source)) lateClasses.add(source);
-        release();
+      let polls = 0;
+      const timer = setInterval(() => {
+        if (hasSettledByItself()) return end();
+        if (++polls < POLLS_MAX) return;
+        if (lazyClasses.size + lateClasses.size < LAZY_CLASSES_MAX) lazyClasses.set(source, hasSettledByItself);
+        end();
+      }, POLL_MS);
+      this.#releases.set(result, () => {
+        wasSettledAtRelease = hasSettledByItself();
+        end();
       });
     });
   }
@@ -59,10 +71,17 @@ export class PromiseSubclasses {
   }
 }
 
-/** Rejects at once if the subclass has another constructor than Promise. Such a class keeps its request in a field. */
-function settlementOf(promise: Promise<unknown>): Promise<unknown> {
-  return new Promise((resolve) => {
-    const settle = (): void => resolve(undefined);
-    void Promise.prototype.then.call(promise, settle, settle);
-  });
+/** Only `inspect` reads the state of a promise without a handler, which would hide an unhandled rejection. */
+function isPending(promise: Promise<unknown>): boolean {
+  return /^[^{]*\{\s*<pending>/.test(inspect(promise, { depth: 0, customInspect: false, colors: false }));
+}
+
+/** Returns false if the subclass has another constructor than Promise. Such a class keeps its request in a field. */
+function hasPromiseConstructor({ constructor }: Promise<unknown>): boolean {
+  try {
+    void Object.assign(new Promise(() => undefined), { constructor }).then();
+    return true;
+  } catch {
+    return false;
+  }
 }
