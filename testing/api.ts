@@ -208,6 +208,8 @@ export interface Fault {
    * down. With `startFirst`, it starts that long before the old process receives SIGTERM.
    */
   readonly deploy?: 'stopFirst' | 'startFirst';
+  /** Turns `crashMember` or `partition` into an outage, which hits all the members in `targets` at once. */
+  readonly outage?: boolean;
 }
 
 /** A fault point is one sort of step at one place in the application's code. */
@@ -239,6 +241,8 @@ export interface ExploreReport {
   /** How many deploys and failed calls there were. Present with the options `deploys` and `callFailures`. */
   readonly deploys?: number;
   readonly failedCalls?: number;
+  /** How many outages there were. Present with the option `outages`. */
+  readonly outages?: number;
   /** How often a lock, a semaphore or leadership went to another client than its previous holder. */
   readonly lockHandovers: number;
   /** How often a holder lost its lock instead of releasing it. */
@@ -260,6 +264,11 @@ export interface ExploreOptions
   readonly faults?: readonly FaultKind[];
   /** Adds deploys of the instances that listen for SIGTERM. It needs `virtualGlobals`. Default: false. */
   readonly deploys?: boolean;
+  /**
+   * Adds an outage of the whole cluster to every third seed, or to every seed if there are no other faults. It outlasts
+   * the TTL, and some clients return late from it. Default: false.
+   */
+  readonly outages?: boolean;
   /** Lets tracked calls fail with ECONNRESET, before or after they take effect. It needs `stepFaults`. Default: false. */
   readonly callFailures?: boolean;
   /** Whether faults also start at the requests, replies and grants of clients, besides every few seconds. Default: true. */

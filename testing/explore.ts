@@ -5,8 +5,17 @@ import type { ExploreOptions, ExploreReport, TestCluster } from './api.js';
 import { checkedSpan, checkFlag, TIME_LIMIT_MS } from './cluster.js';
 import { ScenarioError, TestClusterError } from './errors.js';
 import { Coverage } from './exploration/coverage.js';
-import { DEPLOY_KINDS, FAULT_KINDS, fromPublic, type Kind, type PlannedFault, toPublic } from './exploration/faults.js';
+import {
+  DEPLOY_KINDS,
+  FAULT_KINDS,
+  fromPublic,
+  type Kind,
+  OUTAGE_KINDS,
+  type PlannedFault,
+  toPublic,
+} from './exploration/faults.js';
 import type { FaultPlan } from './exploration/injector.js';
+import { hasOutage, outagePlan } from './exploration/outage-plan.js';
 import { type EventScope, randomPlan } from './exploration/random-plan.js';
 import { checkReplay, formatFault, missedFaults, replayPlan, verifiedReplayPlan } from './exploration/replay.js';
 import { ReportBuilder, UNCONTROLLED } from './exploration/report.js';
@@ -19,6 +28,7 @@ const OPTIONS: NamesOf<ExploreOptions> = {
   virtualGlobals: true,
   faults: true,
   deploys: true,
+  outages: true,
   gracePeriod: true,
   callFailures: true,
   eventFaults: true,
@@ -46,7 +56,7 @@ export async function runSeeds(
     shrink: shrinks = true,
     ...rest
   } = options;
-  const { timeLimit = TIME_LIMIT_MS, stepFaults = eventFaults, deploys, callFailures, ...cluster } = rest;
+  const { timeLimit = TIME_LIMIT_MS, stepFaults = eventFaults, deploys, outages, callFailures, ...cluster } = rest;
   const faults: readonly Kind[] = [
     ...listed,
     ...(deploys ? DEPLOY_KINDS : []),
@@ -60,6 +70,7 @@ export async function runSeeds(
     if (givenPlan !== undefined) return runScenario(setup, seed, givenPlan);
     return runRandom(setup, seed, builder, (scope) => {
       const eventScope = eventFaults ? scope : 'none';
+      if (outages && hasOutage(seed, faults)) return outagePlan(faults, eventScope);
       if (!stepFaults || scope === 'none') return randomPlan(faults, eventScope);
       return stepPlan({ kinds: faults, eventScope, stepScope: scope, coverage });
     });
@@ -82,7 +93,8 @@ export async function runSeeds(
   // Without virtual globals, a scenario is not expected to be deterministic.
   if (first !== undefined && list.length > 1 && options.virtualGlobals === true)
     builder.addRepetition(first.seed, first.run, await runSeed(first.seed, new Coverage()));
-  const report = replay === undefined ? builder.finish(faults, stepFaults ? covered : undefined) : builder.finish([]);
+  const kinds = outages ? [...faults, ...OUTAGE_KINDS] : faults;
+  const report = replay === undefined ? builder.finish(kinds, stepFaults ? covered : undefined) : builder.finish([]);
   for (const warning of report.warnings) process.emitWarning(`explore: ${warning}`, 'QuorateWarning');
   return report;
 }
@@ -93,7 +105,7 @@ function checkArguments(options: ExploreOptions, scenario: unknown): void {
   if (typeof scenario !== 'function') throw invalid('the scenario must be a function', scenario);
   const { faults = [], timeLimit = TIME_LIMIT_MS, replay } = options;
   checkedSpan('timeLimit', timeLimit);
-  for (const name of ['deploys', 'callFailures', 'eventFaults', 'stepFaults', 'shrink'] as const)
+  for (const name of ['deploys', 'outages', 'callFailures', 'eventFaults', 'stepFaults', 'shrink'] as const)
     checkFlag(name, options[name]);
   if (!Array.isArray(faults) || !faults.every((kind) => FAULT_KINDS.includes(kind)))
     throw invalid(`faults must be a list of ${FAULT_KINDS.join(', ')}`, faults);

@@ -4,7 +4,7 @@ import type { VirtualCluster } from '../cluster.js';
 import type { ClientEvent } from '../session-events.js';
 import { canFail, nameOf, type Step, type StepKind } from '../steps/process-steps.js';
 import { UNITS_PER_MS } from '../virtual/time.js';
-import { INSTANCE_KINDS, type PlannedFault, type Kind } from './faults.js';
+import { INSTANCE_KINDS, OUTAGE_KINDS, type PlannedFault, type Kind } from './faults.js';
 import { pointOf } from './coverage.js';
 
 /** Decides which faults a run has. It sets its own timed faults with `Injector.at`. */
@@ -43,6 +43,8 @@ export class Injector {
   hasGrants = false;
   /** True if a client had an event or took a step at or after the first fault. */
   isTested = false;
+  /** True if an outage has ended before the scenario ended or called `recover`. */
+  hasOutlastedOutage = false;
   eventCount = 0;
   /** The longest TTL that a fault should outlast. */
   leaseTtlMs: number = LEASE_TTL_MS.min;
@@ -86,12 +88,14 @@ export class Injector {
     this.hits.push(fault);
     const end = start(cluster, { ...fault, kind });
     if (end !== undefined && duration < Infinity) this.at(cluster.now + duration, end);
+    if (OUTAGE_KINDS.includes(kind)) this.at(cluster.now + duration, () => (this.hasOutlastedOutage = true));
   }
 
   isApplicable(kind: Kind, name: string): boolean {
     const { cluster } = this;
     const member = cluster.members.find((one) => one.name === name);
     const client = cluster.clients.get(name);
+    if (OUTAGE_KINDS.includes(kind)) return member !== undefined;
     if (kind === 'partition') return member !== undefined || client !== undefined;
     if (INSTANCE_KINDS.includes(kind) && !cluster.instances.has(name)) return false;
     if (kind === 'stopClient' || kind === 'replaceClient')
@@ -198,8 +202,10 @@ function start(
       return () => cluster.resume(name);
     case 'killClient':
     case 'crashMember':
-      cluster.kill(name);
-      return () => cluster.restart(name);
+    case 'crashCluster':
+      for (const target of targets) cluster.kill(target);
+      return () => targets.forEach((target) => cluster.restart(target));
+    case 'isolateCluster':
     case 'isolateClient':
     case 'partition':
       return cluster.partition(targets);

@@ -132,6 +132,6 @@ function anyMember(cluster: VirtualCluster, random: Random): string {
   return ((chance(random, 0.5) ? cluster.findLeader() : undefined) ?? pick(random, cluster.members)).name;
 }
 
-function drawMs(random: Random, [from, to]: Range): number {
+export function drawMs(random: Random, [from, to]: Range): number {
   return Math.round(between(random, from, to));
 }

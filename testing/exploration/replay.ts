@@ -2,7 +2,7 @@
 import { checkInteger, invalid } from '../../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../client/core/option-names.js';
 import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
-import { checkedSpan } from '../cluster.js';
+import { checkedSpan, checkFlag } from '../cluster.js';
 import { nameOf } from '../steps/process-steps.js';
 import { FAULT_KINDS, type PlannedFault, toPublic } from './faults.js';
 import type { ClientStep, FaultPlan } from './injector.js';
@@ -17,6 +17,7 @@ const FAULT_FIELDS: NamesOf<Fault> = {
   step: true,
   stepName: true,
   deploy: true,
+  outage: true,
 };
 const TRIGGER_FIELDS: NamesOf<FaultTrigger> = { client: true, event: true, count: true };
 const FAULTS_MAX = 10_000;
@@ -95,11 +96,15 @@ export function checkReplay(faults: readonly Fault[]): void {
 function checkFault(fault: Fault): void {
   if (typeof fault !== 'object' || fault === null) throw invalid('a fault must be an object', fault);
   checkOptions(DEFAULT_POLICY, 'a fault', fault, FAULT_FIELDS, rejectAll);
-  const { kind, targets, duration, at, step, stepName, deploy } = fault;
+  const { kind, targets, duration, at, step, stepName, deploy, outage } = fault;
   if (!FAULT_KINDS.includes(kind)) throw invalid(`a fault's kind must be one of ${FAULT_KINDS.join(', ')}`, kind);
   if (!Array.isArray(targets) || targets.length === 0 || targets.some((name) => typeof name !== 'string'))
     throw invalid("a fault's targets must be a list of names", targets);
-  if (kind !== 'partition' && targets.length > 1) throw invalid(`${kind} must have one target`, targets);
+  checkFlag("a fault's outage", outage);
+  if (outage === true && kind !== 'crashMember' && kind !== 'partition')
+    throw invalid('the kind of an outage must be crashMember or partition', kind);
+  if (kind !== 'partition' && outage !== true && targets.length > 1)
+    throw invalid(`${kind} must have one target`, targets);
   checkedSpan("a fault's duration", duration);
   if (step !== undefined) {
     checkInteger("a fault's step", step, 1);
@@ -119,13 +124,14 @@ function checkFault(fault: Fault): void {
 
 /** Returns the fault as source code. */
 export function formatFault(fault: PlannedFault): string {
-  const { kind, targets, duration, at, step, stepName, deploy } = toPublic(fault);
+  const { kind, targets, duration, at, step, stepName, deploy, outage } = toPublic(fault);
   const quote = (name: string): string => (/^[\w .:/-]*$/.test(name) ? `'${name}'` : JSON.stringify(name));
   const when =
     typeof at === 'number' ? at : `{ client: ${quote(at.client)}, event: '${at.event}', count: ${at.count} }`;
   const rest =
     (step === undefined ? '' : `, step: ${step}`) +
     (stepName === undefined ? '' : `, stepName: ${quote(stepName)}`) +
+    (outage === true ? ', outage: true' : '') +
     (deploy === undefined ? '' : `, deploy: '${deploy}'`);
   return `{ kind: '${kind}', targets: [${targets.map(quote).join(', ')}], duration: ${duration}, at: ${when}${rest} }`;
 }

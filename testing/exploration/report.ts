@@ -2,7 +2,7 @@
 import type { ExploreReport } from '../api.js';
 import { CaughtErrors, OWNERS_MAX } from '../caught-errors.js';
 import type { Coverage } from './coverage.js';
-import { DEPLOY_KINDS, FAULT_KINDS, type Kind, type PlannedFault } from './faults.js';
+import { DEPLOY_KINDS, FAULT_KINDS, type Kind, OUTAGE_KINDS, type PlannedFault } from './faults.js';
 import { describeStep } from './injector.js';
 import { formatFault } from './replay.js';
 import type { Run } from './run.js';
@@ -16,7 +16,7 @@ export const UNCONTROLLED = 'state from an earlier run, real time or real random
 
 export class ReportBuilder {
   readonly #faults = Object.fromEntries(
-    [...FAULT_KINDS, ...DEPLOY_KINDS, 'failCall'].map((kind) => [kind, 0]),
+    [...FAULT_KINDS, ...DEPLOY_KINDS, ...OUTAGE_KINDS, 'failCall'].map((kind) => [kind, 0]),
   ) as Record<Kind, number>;
   #seeds = 0;
   /** The seeds in which a fault hit: their duration, and the schedules, queues and partition sets that ran a job. */
@@ -27,6 +27,7 @@ export class ReportBuilder {
   #lockHandovers = 0;
   #locksLost = 0;
   #lockSeeds = 0;
+  #hasOutlastedOutage = false;
   /** The first warning of each sort. */
   readonly #warnings = new Map<string, string>();
 
@@ -42,6 +43,7 @@ export class ReportBuilder {
     for (const caught of run.caughtErrors) this.#caught.add(caught);
     for (const { kind } of run.hits) this.#faults[kind] += 1;
     if (run.hasGrants) this.#lockSeeds += 1;
+    this.#hasOutlastedOutage ||= run.hasOutlastedOutage;
     this.#lockHandovers += run.lockHandovers;
     this.#locksLost += run.timeline.locksLost;
     for (const [sort, text] of run.warnings) this.#warn(sort, text);
@@ -90,7 +92,14 @@ export class ReportBuilder {
           'object that the application calls, such as a query builder, instead of the pool below it',
       );
     }
-    const { stopClient, replaceClient, failCall: failedCalls, ...faults } = this.#faults;
+    const { stopClient, replaceClient, failCall: failedCalls, crashCluster, isolateCluster, ...faults } = this.#faults;
+    const outages = crashCluster + isolateCluster;
+    if (kinds.includes('crashCluster') && !this.#hasOutlastedOutage) {
+      this.#warn(
+        'outages',
+        'no seed ran until the end of an outage. Run more seeds, or let the scenario run for two TTLs and a minute before it calls recover',
+      );
+    }
     const deploys = stopClient + replaceClient;
     if (kinds.includes('stopClient') && deploys === 0)
       this.#warn('deploys', 'no instance was deployed. A deploy needs an instance with a listener for SIGTERM');
@@ -119,6 +128,7 @@ export class ReportBuilder {
       faults,
       ...(kinds.includes('stopClient') && { deploys }),
       ...(kinds.includes('failCall') && { failedCalls }),
+      ...(kinds.includes('crashCluster') && { outages }),
       lockHandovers: this.#lockHandovers,
       locksLost: this.#locksLost,
       ...(coverage !== undefined && { faultPoints: coverage.counts }),

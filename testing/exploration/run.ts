@@ -27,6 +27,7 @@ export interface Run {
   readonly lockHandovers: number;
   readonly isTested: boolean;
   readonly hasGrants: boolean;
+  readonly hasOutlastedOutage: boolean;
   readonly hasInstances: boolean;
   /** The warnings about the instances, by their sort. */
   readonly warnings: ReadonlyMap<string, string>;
@@ -61,7 +62,7 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     await cluster.close().catch(() => undefined);
   }
   injector.finish();
-  const { started: faults, hits, points, lockHandovers, isTested, hasGrants } = injector;
+  const { started: faults, hits, points, lockHandovers, isTested, hasGrants, hasOutlastedOutage } = injector;
   const { instances, warnings, events: timeline, now: virtualMs } = cluster;
   const hasInstances = instances.size > 0;
   return {
@@ -73,6 +74,7 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     lockHandovers,
     isTested,
     hasGrants,
+    hasOutlastedOutage,
     hasInstances,
     warnings: warnings.texts,
     caughtErrors: cluster.callbacks.errors.list,

@@ -5,15 +5,16 @@ import { Term } from '../../client/recipes/locks/election.js';
 import { Grant } from '../../client/recipes/locks/grant.js';
 import { Assignment } from '../../client/recipes/partitions/assignment.js';
 import { currentInstance } from '../globals/instance.js';
-import { isCalledByQuorate } from './place.js';
+import { currentPlace, isCalledByQuorate } from './place.js';
 
-const CHECKS = ['assertHeld', 'state', 'remainingMs', 'signal', 'stopSignal'];
+const CHECKS = ['assertHeld', 'whenHeld', 'state', 'remainingMs', 'signal', 'stopSignal'];
 
 /** Installs the wrappers. Returns a function that removes them. */
 export function watchLockChecks(): () => void {
   const restores = [
     ...[Grant, Term, CronRun, Assignment].flatMap(({ prototype }) => CHECKS.map((name) => watch(prototype, name))),
     watch(Lease.prototype, 'assertAlive'),
+    watch(Lease.prototype, 'whenHeld'),
   ];
   return () => {
     for (const restore of restores) restore?.();
@@ -24,11 +25,17 @@ function watch(prototype: object, name: string): (() => void) | undefined {
   const descriptor = Object.getOwnPropertyDescriptor(prototype, name);
   if (descriptor === undefined) return undefined;
   const part = 'value' in descriptor ? 'value' : 'get';
-  const original = descriptor[part] as () => unknown;
-  function check(this: unknown): unknown {
-    const result = original.call(this);
+  const original = descriptor[part] as (...args: unknown[]) => unknown;
+  function check(this: unknown, ...args: unknown[]): unknown {
+    const result = original.apply(this, args);
     const steps = currentInstance.getStore()?.steps;
-    if (steps !== undefined && !isCalledByQuorate(check)) steps.checked();
+    if (steps === undefined || isCalledByQuorate(check)) return result;
+    if (name === 'whenHeld') {
+      // The check happens when the wait ends, and the application is then no longer on the stack.
+      const place = currentPlace();
+      return (result as Promise<void>).then(() => steps.checked(place));
+    }
+    steps.checked();
     return result;
   }
   Object.defineProperty(prototype, name, { [part]: check });

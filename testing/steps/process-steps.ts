@@ -104,9 +104,9 @@ export class ProcessSteps {
   }
 
   /** Records the check of a lock. Its step follows the running code, and precedes the requests that this code makes. */
-  checked(): void {
+  checked(at?: Place): void {
     if (this.#check !== undefined) return;
-    this.#check = currentPlace();
+    this.#check = at ?? currentPlace();
     const suspended = (): void => {
       const place = this.#check;
       this.#check = undefined;
