@@ -8,3 +8,11 @@ export function makeStructural(declarations: string): string {
     .replaceAll(/^(?: +\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n)? +(?:private|protected) (?!constructor).*;\n/gm, '')
     .replaceAll(/const (\w+): unique symbol;/g, "const $1: '~quorate.$1';");
 }
+
+/**
+ * Rewrites the members that released types have gained, so that both an application's older fakes and its calls compile.
+ * A fake needs the member to be optional, and strict TypeScript calls an optional member only if its type is `any`.
+ */
+export function admitOlderFakes(declarations: string): string {
+  return declarations.replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;');
+}

@@ -93,6 +93,8 @@ const lease: Rows<Leases> & Rows<Pick<Lease, 'revoke'>> = {
 const ofLease: Rows<Lease> = {
   revoke: lease.revoke,
   assertAlive: nothing,
+  whenHeld: nothing,
+  whenDecided: nothing,
   end: nothing,
   giveUp: nothing,
   discard: nothing,
@@ -123,6 +125,8 @@ async function grantOf(client: Client): Promise<Grant> {
 }
 const grant: Rows<Grant> = {
   start: null,
+  whenHeld: nothing,
+  finish: nothing,
   assertHeld: nothing,
   entry: nothing,
   release: async (client) => {
@@ -205,6 +209,7 @@ const election: Rows<Election> & Rows<Term> = {
   observe: (client) => () => drained(client.election(fresh()).observe()),
   assertHeld: nothing,
   entry: nothing,
+  whenHeld: nothing,
   stop: nothing,
   releaseOp: nothing,
   onFenced: nothing,

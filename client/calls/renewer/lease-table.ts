@@ -26,8 +26,8 @@ export interface Renewal {
   readonly ttlMs: number;
   /** When the lease's connection broke after this renewal, if that started a grace period. */
   readonly disconnectedAt?: Moment | undefined;
-  /** See `HeldLease.lapses`. */
-  readonly lapses?: number;
+  /** See `HeldLease.lapses`. Undefined before the first. */
+  readonly lapses?: number | undefined;
 }
 
 /** Converts to microseconds, rounding down so that a renewal never appears newer than it is. */
@@ -75,7 +75,7 @@ export class LeaseTable {
     const brokeAt = milliseconds(Atomics.load(this.#cells, at + 4));
     const disconnectedAt =
       brokeAt === 0 ? undefined : { now: brokeAt, wall: Number(Atomics.load(this.#cells, at + 5)) };
-    const lapses = Number(Atomics.load(this.#cells, at + 6));
+    const lapses = Number(Atomics.load(this.#cells, at + 6)) || undefined;
     return Atomics.load(this.#cells, at) === version
       ? { sent: { now, wall }, ttlMs, disconnectedAt, lapses }
       : undefined;

@@ -45,6 +45,11 @@ const WRAPPERS = `
   export const both: typeof connect = (target, options?: WithPasswordFile<ConnectOptions>) => connect(target, options);
   export const derived: Parameters<typeof connect>[1] = { auth: { user: 'app', passwordFile: 'password' } };`;
 
+const NEWER_MEMBERS = `
+  import type { Grant, Lease, Term } from 'quorate';
+  export const wait = (owner: Grant | Lease | Term): Promise<void> => owner.whenHeld({ timeout: 1_000 });
+  export const fake = (older: Omit<Term, 'whenHeld'>): Term => older;`;
+
 /** Declarations, in which the newer version adds the text between « and », and the expected findings. */
 const SAMPLES: readonly (readonly [string, ...string[]])[] = [
   ['interface A { a: 1; «b: 1» }', 'A.b: new required field'],
@@ -117,6 +122,7 @@ beforeAll(() => {
     ]),
     write('current/older.ts', PROGRAM_OF_0_2),
     write('current/wrappers.ts', WRAPPERS),
+    write('current/members.ts', NEWER_MEMBERS),
     ...SAMPLES.flatMap(([text], index) => [
       write(`before${index}.d.ts`, `export ${text.replaceAll(/«.*?»/g, '')}`),
       write(`after${index}.d.ts`, `export ${text.replaceAll(/[«»]/g, '')}`),
@@ -152,6 +158,10 @@ it('a test of node:test can return the promise of explore, as in 0.2.0', () => {
 
 it('a wrapper of connect compiles with and without support for password files', () => {
   expect(errorsOf('current/wrappers.ts')).toEqual([]);
+});
+
+it('a call of whenHeld compiles, and so does a fake without that method', () => {
+  expect(errorsOf('current/members.ts')).toEqual([]);
 });
 
 describe('TypeChanges', () => {

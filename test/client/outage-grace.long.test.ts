@@ -1,0 +1,47 @@
+/** Tests `outageGrace` with real members: in the renewer thread, with etcd, and with members that lack feature level 8. */
+import { connect } from '@quorate/client';
+import { describe, it, vi } from 'vitest';
+import { silentLogger } from '../../client/lib/logger.js';
+import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
+import { withCluster } from '../harness/cluster.js';
+import { quorateMain, requirePeer } from '../harness/etcd.js';
+
+describe.runIf(requirePeer('etcd 3.4', 'quorate') && needsHistory()).concurrent('a lease with outageGrace', () => {
+  it.for([
+    { program: 'quorate', leaseRenewer: 'worker', older: 0, warnings: 0 },
+    { program: 'quorate', leaseRenewer: 'loop', older: 1, warnings: 1 },
+    { program: 'etcd 3.4', leaseRenewer: 'loop', older: 0, warnings: 1 },
+  ] as const)(
+    'outlasts a restart of $program with $older older members and the renewer $leaseRenewer',
+    { timeout: 600_000 },
+    async ({ program, leaseRenewer, older, warnings }, { expect }) => {
+      const main = older > 0 ? await buildRelease('1e92becd') : quorateMain;
+      await withCluster({ program, main }, async (cluster) => {
+        const stop = () => Promise.all(cluster.members.map((member) => (member.kill(), member.exited())));
+        const start = () =>
+          Promise.all(cluster.members.map((member, at) => member.start(at < older ? main : quorateMain)));
+        if (older > 0)
+          await stop()
+            .then(start)
+            .then(() => cluster.untilSettled());
+        const warn = vi.fn();
+        const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
+        const client = await connect(endpoints, { leaseRenewer, timeout: 30_000, logger: { ...silentLogger, warn } });
+        try {
+          const grant = () => client.lease.grant({ ttl: 10_000, outageGrace: 300_000 });
+          const [lease] = await Promise.all([grant(), grant()]);
+          await client.kv.put('present', '', { lease });
+          const lock = program === 'quorate' ? await client.mutex('a').acquire({ lease }) : undefined;
+          await stop();
+          await expect.poll(() => lease.state, { timeout: 60_000 }).toBe('atRisk');
+          await start();
+          await (lock ?? lease).whenHeld();
+          expect(await client.kv.get('present')).toMatchObject({ lease: lease.id });
+          expect(warn.mock.calls.filter(([text]) => text.includes('only in this client'))).toHaveLength(warnings);
+        } finally {
+          await client.close();
+        }
+      });
+    },
+  );
+});
