@@ -25,7 +25,9 @@ export interface ClientTransportDeps {
   /** Returns the member at `address`, or undefined if it is down. */
   readonly memberAt: (
     address: string,
-  ) => { readonly process: SimProcess; readonly server: InProcessServer } | undefined;
+  ) =>
+    | { readonly process: SimProcess; readonly server: InProcessServer; readonly node: Pick<StreamMember, 'clients'> }
+    | undefined;
   readonly isCutOff: (address: string) => boolean;
   /** Returns the listener for the events of a session stream to `address`, if `explore` needs them. */
   readonly listenerFor: (address: string) => EventListener | undefined;
@@ -129,7 +131,7 @@ export class ClientTransport implements Transport {
       if (found === undefined) return undefined;
       const open: StreamMember['open'] = (...call) =>
         unary === undefined ? serveStream(found.server, ...call) : serveUnary(found.server, method, unary, call[2]);
-      return { process: found.process, open, beforeSend: () => !found.process.isEnded };
+      return { process: found.process, clients: found.node.clients, open, beforeSend: () => !found.process.isEnded };
     };
     const isLost = (frame?: Buffer): boolean => {
       if (frame !== undefined) events?.replying(frame);

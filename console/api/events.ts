@@ -15,6 +15,7 @@ const EVENT_TONES: Readonly<Record<string, Tone>> = {
   'grant-forced': 'warning',
   'grants-lost': 'warning',
   'leases-expired': 'warning',
+  'leases-waiting': 'warning',
   warning: 'warning',
   'alarm-raised': 'critical',
   'leader-known': 'good',

@@ -17,8 +17,14 @@ import { LIMITS } from '../node/limits.js';
 import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
 import { asOfWrite, type MemberDeps, Requests, unwrapResult } from './requests.js';
+import { OUTAGE_GRACE_MS_MAX, type OutageGrace, outageGraceOf } from '../state/model/outage-grace.js';
 
-export interface LeaseGrantReply {
+export interface LeaseGrantRequest extends OutageGrace {
+  readonly id: bigint;
+  readonly ttl: bigint;
+}
+
+export interface LeaseGrantReply extends OutageGrace {
   readonly header: Header;
   readonly id: bigint;
   readonly ttl: bigint;
@@ -93,22 +99,29 @@ export class NodeLeaseMember {
    * Grants a lease, with a random id if `id` is 0n. A TTL below the minimum is raised to it. Rejects with
    * LEASE_TTL_TOO_LARGE, LEASE_EXISTS, TOO_MANY_LEASES or NO_SPACE.
    */
-  async grant({ id, ttl }: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply> {
+  async grant(request: LeaseGrantRequest, options?: RequestOptions): Promise<LeaseGrantReply> {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        return await this.#grant(this.grantCommand({ id, ttl }), options);
+        return await this.#grant(this.grantCommand(request), options);
       } catch (error) {
         const isClash = error instanceof QuorateError && error.code === 'LEASE_EXISTS';
-        if (id !== 0n || !isClash || attempt === GRANT_ATTEMPTS) throw error;
+        if (request.id !== 0n || !isClash || attempt === GRANT_ATTEMPTS) throw error;
       }
     }
   }
 
-  /** Builds the log command that grants a lease. Throws LEASE_TTL_TOO_LARGE. */
-  grantCommand({ id, ttl }: { id: bigint; ttl: bigint }): LeaseGrantCommand {
+  /** Builds the log command that grants a lease. Throws LEASE_TTL_TOO_LARGE or INVALID_LEASE. */
+  grantCommand({ id, ttl, outageGraceMs = 0 }: LeaseGrantRequest): LeaseGrantCommand {
+    if (outageGraceMs > OUTAGE_GRACE_MS_MAX)
+      throw new QuorateError('INVALID_LEASE', `outage_grace_ms is ${outageGraceMs}, at most ${OUTAGE_GRACE_MS_MAX}`);
     if (ttl > TTL_MAX) throw new QuorateError('LEASE_TTL_TOO_LARGE', `${ttl} s, at most ${TTL_MAX}`);
     const granted = ttl < this.#ttlMin ? this.#ttlMin : ttl;
-    return { kind: 'leaseGrant', id: id === 0n ? this.#randomId() : id, ttlMs: Number(granted) * SECOND_MS };
+    return {
+      kind: 'leaseGrant',
+      id: id === 0n ? this.#randomId() : id,
+      ttlMs: Number(granted) * SECOND_MS,
+      ...outageGraceOf({ outageGraceMs }),
+    };
   }
 
   /**
@@ -228,7 +241,7 @@ export class NodeLeaseMember {
   #grant(command: LeaseGrantCommand, options: RequestOptions | undefined): Promise<LeaseGrantReply> {
     return this.#requests.propose(command, options, (applied) => {
       const { id, ttlMs } = unwrapResult(applied, 'leaseGrant');
-      return { header: this.#requests.header(applied.revision), id, ttl: seconds(ttlMs) };
+      return { header: this.#requests.header(applied.revision), id, ttl: seconds(ttlMs), ...outageGraceOf(command) };
     });
   }
 

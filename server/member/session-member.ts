@@ -19,7 +19,7 @@ import { map } from './replies.js';
 import type { PendingWrite } from './delayed-writes.js';
 import type { AcquireReply } from './grant-member.js';
 import type { KvMember } from './kv-member.js';
-import { type LeaseGrantReply, type NodeLeaseMember, seconds } from './lease-member.js';
+import { type LeaseGrantReply, type LeaseGrantRequest, type NodeLeaseMember, seconds } from './lease-member.js';
 import {
   type Consistency,
   type DeleteRangeReply,
@@ -33,6 +33,7 @@ import {
 import { outcomeToError, type Maybe, type MemberDeps, Requests, unwrapResult } from './requests.js';
 import type { ClockReading } from '../node/quorum-clock.js';
 import type { Leadership } from '../node/status-notifier.js';
+import { outageGraceOf } from '../state/model/outage-grace.js';
 
 export { SETTLED_WHEN_CLOSED };
 export type { PendingWrite };
@@ -134,7 +135,7 @@ export class NodeSessionMember {
   }
 
   /** Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE. */
-  grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand {
+  grantCommand(request: LeaseGrantRequest): LeaseGrantCommand {
     return this.#deps.leases.grantCommand(request);
   }
 
@@ -185,7 +186,10 @@ export class NodeSessionMember {
         return map(replies.txn(applied, memory), (answer) => ({ kind: result.kind, answer }));
       case 'leaseGrant': {
         const { id, ttlMs } = result;
-        return { kind: result.kind, answer: { header: this.#requests.header(revision), id, ttl: seconds(ttlMs) } };
+        return {
+          kind: result.kind,
+          answer: { header: this.#requests.header(revision), id, ttl: seconds(ttlMs), ...outageGraceOf(result) },
+        };
       }
       case 'compact':
       case 'leaseRevoke':

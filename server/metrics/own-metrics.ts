@@ -23,6 +23,11 @@ export function addOwnMetrics(metrics: MetricSet, sources: Sources): void {
     'Active leases. Only the leader reports this.',
     leaderOnly(() => node.machine.leases.size),
   );
+  metrics.gauge(
+    'quorate_leases_waiting',
+    'Leases with an outage grace that are past their TTL and wait for their clients. Only the leader reports this.',
+    leaderOnly(() => node.waitingLeases),
+  );
   metrics.counters('quorate_leases_ended_total', 'Leases that ended, by cause.', () =>
     byLabel('cause', cluster.leaseEnds),
   );

@@ -55,7 +55,7 @@ export class Ticker {
   /** Like `wake`, but the periodic messages of an idle cluster do not end the sleep. */
   beforeMessage(message: PeerMessage): void {
     const type = message.kind === 'raft' ? message.message.type : message.kind;
-    if (type === 'heartbeatResponse' || type === 'heapReport') return;
+    if (type === 'heartbeatResponse' || type === 'heapReport' || type === 'clientReport') return;
     if (type !== 'heartbeat') this.wake();
     // A heartbeat resets the election timer, so the ticks before the heartbeat must not be delivered after it.
     else if (this.#sleptTicks > 0 && this.#clock.now() - this.#lastTickAt >= this.#tickMs) this.#fireEarly();

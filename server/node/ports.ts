@@ -48,6 +48,7 @@ export type PeerMessage =
   | LeaseAnswers
   | StateCheck
   | HeapReport
+  | ClientReport
   | ClockRequest
   | ClockResponse;
 
@@ -63,6 +64,13 @@ export interface ClockResponse extends Omit<ClockRequest, 'kind'> {
   readonly wallMs: number;
   /** The peer's quorum clock, or 0 if the peer does not know the time yet. */
   readonly timeMs: number;
+}
+
+/** Reports that clients reach the sender. See lease/client-reports.ts. */
+export interface ClientReport {
+  readonly kind: 'clientReport';
+  /** The age of the oldest active client connection, or 0 if there were only new calls. */
+  readonly connectedMs: number;
 }
 
 /** A member's heap, which the leader must not overfill. */

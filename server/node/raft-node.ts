@@ -4,6 +4,7 @@
  * handles all input since the previous iteration.
  */
 import { createDeferred } from '#common/deferred.js';
+import type { ClientPresence } from '../lib/client-presence.js';
 import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { ConfChange } from '../raft/membership.js';
@@ -27,6 +28,7 @@ import { handOver } from './leader-transfer.js';
 import { Housekeeping } from './persist/housekeeping.js';
 import type { LeaseWaiter } from './lease/lease-requests.js';
 import type { TimedLease } from './lease/lease-deadlines.js';
+import { ClientReports } from './lease/client-reports.js';
 import { Leases } from './lease/leases.js';
 import { LIMITS } from './limits.js';
 import type { NodeDeps } from './node-deps.js';
@@ -58,6 +60,7 @@ export class RaftNode implements PeerReceiver {
   readonly #proposals = new Proposals();
   readonly #reads: Reads;
   readonly #leases: Leases;
+  readonly #clientReports: ClientReports;
   readonly #clusterTime: ClusterTime;
   readonly quorumClock: QuorumClock;
   readonly #level: ClusterLevel;
@@ -95,7 +98,10 @@ export class RaftNode implements PeerReceiver {
     this.#saveQueue = saveQueue;
     this.#scheduler = new Scheduler(clock, saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
+    const isNeeded = (): boolean => this.machine.leases.hasOutageGrace;
+    this.#clientReports = new ClientReports({ raft, transport, clock, isNeeded });
     this.#leases = new Leases({
+      outages: this.#clientReports.outages,
       transport,
       clock,
       options,
@@ -179,6 +185,14 @@ export class RaftNode implements PeerReceiver {
   /** A read-only view of the Raft core. Cheaper than `status()`, for frequent callers. */
   get core(): CoreView {
     return this.#raft;
+  }
+  /** The transports register their clients here, so that the leader can distinguish an outage from a dead client. */
+  get clients(): ClientPresence {
+    return this.#clientReports.presence;
+  }
+  /** The number of leases that are past their TTL and wait for their clients. 0 unless this member leads. */
+  get waitingLeases(): number {
+    return this.#leases.waiting;
   }
   get isDeletingMany(): boolean {
     return this.#applier.isDeletingMany;
@@ -335,6 +349,7 @@ export class RaftNode implements PeerReceiver {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
       if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
       if (message.kind === 'heapReport') return this.admission?.receive(from, message, this.#deps.clock.now());
+      if (message.kind === 'clientReport') return this.#clientReports.receive(from, message);
       // Drop an `installSnapshot` that arrives as an ordinary message instead of through a snapshot transfer. It comes
       // without data, but the Raft core would assume that the snapshot is already on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
@@ -495,6 +510,7 @@ export class RaftNode implements PeerReceiver {
     this.admission?.tick(now);
     this.#reads.tick(now);
     this.#leases.tick(now);
+    this.#clientReports.schedule();
     if (this.#raft.role === 'leader') raiseLevelForRoom(this.machine, this.#level, this.#budget.closedSessionsMax);
     this.#clusterTime.tick(now);
     this.quorumClock.tick(now);
@@ -556,6 +572,7 @@ export class RaftNode implements PeerReceiver {
     this.#isStopped = true;
     this.#ticker.stop();
     this.#commitNotifier.stop();
+    this.#clientReports.stop();
     this.#proposals.failAll();
     this.#reads.failAll(new QuorateError('STOPPED'));
     this.#leases.failAll(new QuorateError('STOPPED'));

@@ -31,6 +31,8 @@ import { ReadThrottle } from './call/read-throttle.js';
 import type { SessionSource } from './session/session-port.js';
 import { MethodRegistry } from './call/registry.js';
 import { gateMethods, gateReadiness, type StartGate } from './call/start-gate.js';
+import type { ClientPresence } from '../lib/client-presence.js';
+import { trackInProcess } from './call/track-clients.js';
 
 /** Serves the requests on the client port that are plain HTTP and not gRPC. */
 export interface PlainHttp {
@@ -45,7 +47,10 @@ export interface PlainHttp {
 /** The parts of the client port that the handler for plain HTTP uses. */
 export type HttpServices = Pick<ClientServer, 'inProcess'> &
   Pick<ClientServices, 'leaderLoss'> &
-  Pick<ClientServicesOptions, 'auth' | 'grants' | 'leases'>;
+  Pick<ClientServicesOptions, 'auth' | 'grants' | 'leases'> & {
+    /** Like `inProcess`, but its callers do not count as clients. */
+    readonly internal: InProcessTransport;
+  };
 
 export interface ClientServerOptions extends ClientServicesOptions {
   /** Creates the handler for plain HTTP, which calls the services in-process. Default: the port serves only gRPC. */
@@ -64,6 +69,8 @@ export interface ClientServerOptions extends ClientServicesOptions {
   readonly enableReflection: boolean;
   /** Returns the number of pending proposals and reads. A high number throttles socket reads. Default: 0. */
   readonly backlog?: () => number;
+  /** Tracks whether clients reach this member. Default: they are not tracked. */
+  readonly clients?: ClientPresence | undefined;
   /** Counts the bytes that client connections carry. Default: they are not counted. */
   readonly traffic?: Traffic;
   /** Receives the time for which each TLS connection waited for its handshake to start. */
@@ -100,8 +107,9 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   const health = new Health(methods, gate === undefined ? member : gateReadiness(member, gate), names, limiter.heap);
   const reflection = options.enableReflection ? await import('./admin/reflection.js') : undefined;
 
-  const inProcess = new InProcessServer(clock, methods);
-  const plainHttp = options.plainHttp?.({ inProcess, auth, grants, leases, leaderLoss: services.leaderLoss });
+  const internal = new InProcessServer(clock, methods);
+  const inProcess = trackInProcess(options.clients, internal);
+  const plainHttp = options.plainHttp?.({ inProcess, internal, auth, grants, leases, leaderLoss: services.leaderLoss });
   if (streamsMax > streamsPerConnectionMax)
     logger.warn(`--max-concurrent-streams is ${streamsMax}: using the maximum of ${streamsPerConnectionMax}`);
   const shared = {
@@ -109,6 +117,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     logger,
     receiveBytesMax: options.maxRequestBytes + receiveOverheadBytes,
     budget: limiter,
+    clients: options.clients,
     heap: limiter.heap,
     windowBytes: WINDOW_BYTES,
     streamsMax,
@@ -140,7 +149,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   async function stop(graceMs: number): Promise<void> {
     for (const { listeners } of ports) listeners.stopListening();
     health.stop();
-    inProcess.drain();
+    internal.drain();
     plainHttp?.drain();
     const idle = services.stop();
     for (const { server } of ports) server.drain();
@@ -149,7 +158,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     // Give clients a moment to disconnect before their sockets are destroyed.
     await waitAtMost(systemClock, lingerMs, Promise.all(ports.map(({ listeners }) => listeners.allClosed())));
     ports.forEach(closePort);
-    inProcess.close();
+    internal.close();
   }
 }
 

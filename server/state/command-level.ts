@@ -12,8 +12,10 @@ const SECURE_PEERS_LEVEL = 3;
 const COUNT_COMPARE_LEVEL = 5;
 const STEAL_AND_LARGE_LOCK_LEVEL = 7;
 export const FORCED_REVOKE_LEVEL = 7;
+const OUTAGE_GRACE_LEVEL = 8;
 
 export function levelOf(command: Command): number {
+  if (command.kind === 'leaseGrant' && command.outageGraceMs !== undefined) return OUTAGE_GRACE_LEVEL;
   if (reserveUseOf(command) !== undefined) return RESERVE_LEVEL;
   if (command.kind === 'txn') return levelOfOp(command);
   if (command.kind === 'grantAcquire') return levelOfAcquire(command);

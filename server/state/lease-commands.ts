@@ -16,6 +16,7 @@ import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { Effects, Event, LeaseInfo, StateWrite } from './model/result.js';
 import type { Owner } from '../lib/owners.js';
+import { outageGraceOf } from './model/outage-grace.js';
 
 /** etcd's maximum TTL, 9,000,000,000 seconds. */
 export const LEASE_TTL_MS_MAX = 9_000_000_000_000;
@@ -27,7 +28,7 @@ export const EXPIRE_KEYS_TARGET = 2_000;
 
 export function grantLease(
   store: Store,
-  { id, ttlMs }: LeaseGrantCommand,
+  { id, ttlMs, outageGraceMs }: LeaseGrantCommand,
   grantedIndex: number,
   owner: Owner = '',
 ): Effects | Refusal {
@@ -35,9 +36,10 @@ export function grantLease(
   if (id === 0n || !Number.isSafeInteger(ttlMs) || ttlMs < 1) return refuse('INVALID_LEASE', `${id} for ${ttlMs} ms`);
   if (store.leases.get(id) !== undefined) return refuse('LEASE_EXISTS', `lease ${id}`);
   const owned = typeof owner === 'number' ? { owner } : owner !== '' && { client: owner };
-  const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex, ...owned };
+  const grace = outageGraceOf({ outageGraceMs });
+  const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex, ...owned, ...grace };
   store.leases.set(lease);
-  return { result: { kind: 'leaseGrant', id, ttlMs }, events: [], writes: [{ kind: 'putLease', lease }] };
+  return { result: { kind: 'leaseGrant', id, ttlMs, ...grace }, events: [], writes: [{ kind: 'putLease', lease }] };
 }
 
 export function revokeLease(

@@ -84,13 +84,12 @@ export function openClientPort(
     gate,
     grpcServer: config.grpcServer,
     certificates: certificates.client,
-    plainHttp: ({ inProcess, ...services }) =>
+    plainHttp: ({ internal, ...services }) =>
       new ClientHttp({
         routes: probes.routes,
         originCheck: originCheckOf(config),
         messageBytesMax: config.maxRequestBytes + receiveOverheadBytes,
-        webConsole: mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, inProcess) },
-        inProcess,
+        webConsole: mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, internal) },
         ...services,
         heap,
         clock,
@@ -109,6 +108,7 @@ export function openClientPort(
       const { proposals, reads } = node.queues();
       return proposals + reads;
     },
+    clients: node.clients,
     traffic: stats.traffic,
     onHandshakeWait: (ms) => stats.handshakeWaits.add(ms),
   });

@@ -4,6 +4,7 @@
  * down refuses the stream; an unreachable member never responds.
  */
 import type { CallStatus, Metadata, Stream, StreamHandler } from '../../client/transport/transport.js';
+import { type ClientPresence, isClientCall } from '../../server/lib/client-presence.js';
 import type { Random } from '../../server/lib/random.js';
 import { between, longTail } from './draws.js';
 import type { SimProcess } from './process.js';
@@ -44,6 +45,7 @@ export interface StreamOutlet {
 /** A member that accepts client streams. */
 export interface StreamMember {
   readonly process: SimProcess;
+  readonly clients?: ClientPresence | undefined;
   open(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream;
   /** Called before the member sends a frame. Returns false if the member crashed at that point. */
   beforeSend(): boolean;
@@ -76,6 +78,7 @@ export class ClientStream implements Stream {
   readonly #handler: StreamHandler;
   #member: StreamMember | undefined;
   #served: ServedStream | undefined;
+  #untrack: (() => void) | undefined;
   /** The client has canceled the stream or has been notified of its end. */
   #isClosed = false;
   /** The connection is broken and delivers no more frames. */
@@ -168,6 +171,7 @@ export class ClientStream implements Stream {
   }
 
   #end(status: CallStatus): void {
+    this.#untrack?.();
     if (this.#isBroken || this.#member?.process.isEnded === true) return;
     this.#transmit('down', () => this.#notifyClient(status));
     this.#deps.over(this);
@@ -253,6 +257,7 @@ export class ClientStream implements Stream {
     }
     this.#member = member;
     member.process.run(() => {
+      if (isClientCall(method)) this.#track(member);
       this.#served = member.open(method, metadata, {
         write: (frame) => this.#write(frame),
         pause: () => {
@@ -261,6 +266,15 @@ export class ClientStream implements Stream {
         resume: () => this.#resumeMember(),
         end: (status) => this.#end(status),
       });
+    });
+  }
+
+  /** A reachable client responds to pings at once. Real frames would draw latencies, and so change the run of a seed. */
+  #track({ clients }: StreamMember): void {
+    const { client, isCutOff } = this.#deps;
+    let responses = 0;
+    this.#untrack = clients?.add({
+      received: () => (responses += Number(this.isIntact && client.isRunning && !isCutOff())),
     });
   }
 
@@ -283,7 +297,10 @@ export class ClientStream implements Stream {
     if (this.#isDisconnecting && !isDisconnect) return;
     this.#deps.time.after(afterMs, () => {
       this.#transmit('up', () => {
-        this.#member?.process.run(() => this.#served?.gone(isDisconnect));
+        this.#member?.process.run(() => {
+          this.#untrack?.();
+          this.#served?.gone(isDisconnect);
+        });
         this.#deps.over(this);
       });
     });

@@ -33,7 +33,8 @@ export interface LeaseGrantRequest {
   ID: bigint;
   /**
    * Quorate extension: for how many milliseconds beyond the TTL the lease may wait for its client after an outage, at most
-   * 86,400,000. A cluster that cannot reach feature level 8 grants an ordinary lease.
+   * 86,400,000. A cluster that cannot reach feature level 8 rejects the request with UNIMPLEMENTED. Older releases and
+   * etcd ignore the field.
    */
   outageGraceMs?: number | undefined;
 }

@@ -29,6 +29,7 @@ export type EventKind =
   | 'grant-forced'
   | 'grants-lost'
   | 'leases-expired'
+  | 'leases-waiting'
   | 'history-compacted'
   | 'alarm-raised'
   | 'alarm-cleared'

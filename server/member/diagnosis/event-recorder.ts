@@ -34,6 +34,9 @@ export interface EventRecorderDeps {
   readonly warnings: () => readonly string[];
 }
 
+/** The leader's warning during an outage, which has its own kind of event. */
+export const LEASES_WAITING = 'leases with an outage grace are past their TTL, and wait for their clients to return';
+
 const CHECK_INTERVAL_MS = 500;
 /** Minimum interval between `snapshot-failed` events for a peer, since each heartbeat retries the transfer. */
 const FAILURE_MS = 60_000;
@@ -167,7 +170,8 @@ export class EventRecorder extends PeriodicTask {
     const warnings = this.#deps.warnings();
     const patterns = warnings.map((warning) => warning.replace(/\d+/g, ''));
     warnings.forEach((warning, index) => {
-      if (!this.#warned.includes(patterns[index] ?? '')) this.#deps.events.add('warning', warning);
+      if (!this.#warned.includes(patterns[index] ?? ''))
+        this.#deps.events.add(warning === LEASES_WAITING ? 'leases-waiting' : 'warning', warning);
     });
     this.#warned = patterns;
   }

@@ -15,7 +15,7 @@ import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
 import { type MemberDeps, Requests } from '../requests.js';
 import { CatchUp } from './catch-up.js';
 import { type ClusterEvent, ClusterEvents, type EventNames } from './cluster-events.js';
-import { EventRecorder } from './event-recorder.js';
+import { EventRecorder, LEASES_WAITING } from './event-recorder.js';
 import { Contacts } from './contacts.js';
 import {
   type Diagnosis,
@@ -97,7 +97,14 @@ export class NodeDiagnosis implements Diagnosis {
     const nameOf = (id: NodeId): string => nameIn(node.machine.members(), id);
     const elections = new Elections({ ...shared, nameOf, diskCallMs });
     const catchUp = new CatchUp(node);
-    const recorder = new EventRecorder({ ...shared, nameOf, warnings, catchUp, logger });
+    const recorder = new EventRecorder({
+      ...shared,
+      nameOf,
+      warnings,
+      catchUp,
+      logger,
+      warnings: () => this.#recordedWarnings(),
+    });
     const causes = new SlowCauses(clock);
     this.#elections = elections;
     this.#recorder = recorder;
@@ -236,7 +243,12 @@ export class NodeDiagnosis implements Diagnosis {
 
   warnings(): readonly string[] {
     const leaderless = this.#elections.leaderlessReason();
-    return [...(leaderless === undefined ? [] : [leaderless]), ...this.#deps.warnings()];
+    return [...(leaderless === undefined ? [] : [leaderless]), ...this.#recordedWarnings()];
+  }
+
+  /** Returns the warnings that EventRecorder turns into events. Elections records the lack of a leader. */
+  #recordedWarnings(): readonly string[] {
+    return [...(this.#deps.node.waitingLeases > 0 ? [LEASES_WAITING] : []), ...this.#deps.warnings()];
   }
 
   header(): Header {

@@ -16,6 +16,7 @@ import type { ChangeMemberCommand, Command, LeaseGranted, ReserveUse, Stamp } fr
 import { reserveUseOf } from '../../state/reserve.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
 import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
+import { outageGraceOf } from '../../state/model/outage-grace.js';
 
 export type { Origin, ProposalId };
 
@@ -116,7 +117,10 @@ function toWire(command: Command): WireCommand {
       return { $case: 'publishMember', value: { id, name, clientUrls: [...clientUrls] } };
     }
     case 'leaseGrant':
-      return { $case: 'leaseGrant', value: { id: command.id, ttlMs: BigInt(command.ttlMs) } };
+      return {
+        $case: 'leaseGrant',
+        value: { id: command.id, ttlMs: BigInt(command.ttlMs), ...outageGraceOf(command) },
+      };
     case 'leaseRevoke':
       return { $case: 'leaseRevoke', value: { id: command.id, isForced: command.isForced === true } };
     case 'leaseExpire':
@@ -179,7 +183,12 @@ function fromWire(command: WireCommand): Command {
     case 'publishMember':
       return { kind: 'publishMember', ...command.value };
     case 'leaseGrant':
-      return { kind: 'leaseGrant', id: command.value.id, ttlMs: safeInteger(command.value.ttlMs) };
+      return {
+        kind: 'leaseGrant',
+        id: command.value.id,
+        ttlMs: safeInteger(command.value.ttlMs),
+        ...outageGraceOf(command.value),
+      };
     case 'leaseRevoke':
       return { kind: 'leaseRevoke', id: command.value.id, ...(command.value.isForced && { isForced: true }) };
     case 'leaseExpire':

@@ -18,7 +18,9 @@ export interface TimedLease {
   renewedAt: number | undefined;
   /** Address of the client that last renewed the lease. */
   renewedBy: string;
-  /** The lease's sort key in the heap. It is never later than `deadline`. */
+  /** Whether the last renewal came after more than half of the TTL. */
+  wasLate: boolean;
+  /** The lease's sort key in the heap. It is later than `deadline` only while the lease waits after an outage. */
   heapAt: number;
   isGone: boolean;
 }
@@ -46,6 +48,7 @@ export class LeaseDeadlines {
       confirmedDeadline: deadline,
       renewedAt: undefined,
       renewedBy: '',
+      wasLate: false,
       heapAt: deadline,
       isGone: false,
     };
@@ -86,8 +89,8 @@ export class LeaseDeadlines {
     return due;
   }
 
-  requeue(timed: TimedLease): void {
-    timed.heapAt = timed.deadline;
+  requeue(timed: TimedLease, at = timed.deadline): void {
+    timed.heapAt = at;
     this.#heap.push(timed);
   }
 }

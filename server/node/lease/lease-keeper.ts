@@ -10,7 +10,7 @@
  *
  * A lease does expire. Only the leader proposes expiry, in its own term and never by forwarding, so an expiry entry
  * that survives a leader change precedes all entries of the successor. While a lease's expiry is in flight, its
- * renewals wait for the outcome.
+ * renewals wait for the outcome. After an outage, a lease with an outage grace expires later (outages.ts).
  */
 import { assert } from '#common/assert.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -24,6 +24,7 @@ import { Disconnects, type DisconnectsDeps } from './disconnects.js';
 import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
 import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../node-deps.js';
+import type { Outages } from './outages.js';
 
 export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
   answered(time: LeaseTime): void;
@@ -33,6 +34,7 @@ export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
 
 export interface KeeperDeps extends DisconnectsDeps {
   readonly leases: LeaseView;
+  readonly outages: Outages;
   /** Appends to this member's own log. It never forwards to another leader. */
   readonly propose: (command: Command) => ProposeResult;
   readonly checkpointMs: number;
@@ -49,6 +51,8 @@ export class LeaseKeeper {
   readonly #since: number;
   readonly #deadlines = new LeaseDeadlines();
   readonly #disconnects: Disconnects;
+  /** The leases that are past their deadline and wait for their clients after an outage. */
+  readonly #waiting = new Set<bigint>();
   /** The inherited leases that have no deadline under this leader yet. Undefined once all have one. */
   #untimed: Iterator<LeaseInfo> | undefined;
   /** All lease renewals and TTL queries that have no response yet. */
@@ -90,6 +94,10 @@ export class LeaseKeeper {
   timed(id: bigint): TimedLease | undefined {
     const lease = this.#deps.leases.get(id);
     return lease === undefined ? undefined : this.#timed(lease);
+  }
+
+  get waiting(): number {
+    return this.#waiting.size;
   }
 
   submit(request: KeeperRequest): void {
@@ -141,6 +149,9 @@ export class LeaseKeeper {
   /** Tracks granted and revoked leases, and completes this leader's expiry and checkpoint proposals. */
   applied(index: LogIndex, command: Command, { outcome }: Applied): void {
     if (!outcome.ok) return;
+    // The members report no clients before the first such lease, and that silence is no outage for it.
+    if (command.kind === 'leaseGrant' && command.outageGraceMs !== undefined)
+      this.#deps.outages.active(this.#deps.clock.now());
     if (command.kind === 'leaseGrant') this.#deadlines.add(command.id, this.#deps.clock.now() + command.ttlMs);
     else if (command.kind === 'leaseRevoke') this.#ended(command.id);
     else if (command.kind === 'leaseExpire' && index === this.#expiry?.index) this.#expiryApplied();
@@ -211,6 +222,7 @@ export class LeaseKeeper {
   #renew(lease: LeaseInfo, request: KeeperRequest): void {
     const timed = this.#timed(lease);
     const { caller = '' } = request;
+    this.#noteReturn(lease, timed);
     timed.renewedAt = this.#deps.clock.now();
     this.#deps.observer?.renewed(timed.confirmedDeadline - timed.renewedAt, lease.ttlMs);
     timed.deadline = timed.renewedAt + lease.ttlMs;
@@ -250,7 +262,7 @@ export class LeaseKeeper {
     if (lease === undefined) return;
     const timed = this.#timed(lease);
     const now = this.#deps.clock.now();
-    if (now < timed.deadline) timed.deadline = now + lease.ttlMs;
+    if (this.#waiting.delete(id) || now < timed.deadline) timed.deadline = now + lease.ttlMs;
   }
 
   #timeSlice(): void {
@@ -264,11 +276,43 @@ export class LeaseKeeper {
   #ended(id: bigint): void {
     this.#deadlines.remove(id);
     this.#disconnects.forget(id);
+    this.#waiting.delete(id);
     for (const waiting of [this.#expiry?.waiting, this.#clearing]) {
       const requests = waiting?.get(id) ?? [];
       waiting?.delete(id);
       for (const request of requests) this.#respond(request, NO_LEASE);
     }
+  }
+
+  // Outages
+
+  /** Requeues a due lease and returns true, if an outage may have kept its client from renewing it. */
+  #waitForClient(timed: TimedLease, now: number): boolean {
+    const lease = this.#deps.leases.get(timed.id);
+    if (lease?.outageGraceMs === undefined) return false;
+    const wanted = this.#deps.outages.waitUntil(lease.ttlMs, this.#lastRenewal(lease, timed), now);
+    const until = Math.min(wanted, timed.deadline + lease.outageGraceMs);
+    if (until <= now || this.#disconnects.due.has(lease.id)) {
+      this.#waiting.delete(lease.id);
+      return false;
+    }
+    this.#waiting.add(lease.id);
+    this.#deadlines.requeue(timed, until);
+    return true;
+  }
+
+  /** Reports a late renewal, unless the previous one was late too: a client that is always late is not returning. */
+  #noteReturn(lease: LeaseInfo, timed: TimedLease): void {
+    const now = this.#deps.clock.now();
+    const isLate = timed.confirmedDeadline - now < lease.ttlMs / 2;
+    if (isLate && !timed.wasLate) this.#deps.outages.renewedLate(lease.ttlMs, this.#lastRenewal(lease, timed), now);
+    timed.wasLate = isLate;
+    this.#waiting.delete(lease.id);
+  }
+
+  /** Returns the time of the last renewal or the grant. For an inherited lease, it is the earliest possible time. */
+  #lastRenewal({ ttlMs, outageGraceMs = 0 }: LeaseInfo, { confirmedDeadline }: TimedLease): number {
+    return confirmedDeadline > this.#since + ttlMs ? confirmedDeadline - ttlMs : this.#since - ttlMs - outageGraceMs;
   }
 
   // Expiry
@@ -280,7 +324,9 @@ export class LeaseKeeper {
   /** Proposes the expiry of due leases. One bounded command is in flight at a time, so other work can interleave. */
   #proposeExpiry(now: number): void {
     if (!this.#mayExpire(now)) return;
-    const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
+    const due = this.#deadlines
+      .takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice)
+      .filter((timed) => !this.#waitForClient(timed, now));
     // Spare a lease whose renewal waits for the in-flight entry that clears its checkpoint. Check it again later.
     const spared = new Set(this.#clear?.ids);
     const expired = due.filter(({ id }) => !spared.has(id));

@@ -27,6 +27,7 @@ export interface LeasesDeps {
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
   readonly encode: (command: Command) => Uint8Array;
   readonly read: KeeperDeps['read'];
+  readonly outages: KeeperDeps['outages'];
   readonly options: NodeOptions;
   readonly observer?: NodeObserver | undefined;
 }
@@ -54,6 +55,10 @@ export class Leases {
   /** The number of local requests that wait for the leader's response. */
   get size(): number {
     return this.#requests.size;
+  }
+
+  get waiting(): number {
+    return this.#keeper?.waiting ?? 0;
   }
 
   /** Returns a lease's deadline and last renewal, or undefined unless this member leads and the lease exists. */
@@ -137,7 +142,7 @@ export class Leases {
     }
     const { leases, appliedTerm } = state();
     if (this.#keeper !== undefined || raft.role !== 'leader' || appliedTerm !== raft.term) return;
-    const { clock, read, options, encode, observer } = this.#deps;
+    const { clock, read, options, encode, observer, outages } = this.#deps;
     const checkpointMs = options.leaseCheckpointMs ?? LEASE_CHECKPOINT_MS;
     const propose: KeeperDeps['propose'] = (command) => raft.proposeOwn(encode(command));
     this.#keeper = new LeaseKeeper({
@@ -150,6 +155,7 @@ export class Leases {
       checkpointMs,
       staleMs: options.electionMs,
       observer,
+      outages,
     });
   }
 

@@ -14,6 +14,8 @@ import type { MethodRegistry } from '../call/registry.js';
 import { CloseLog } from '../listener/close-log.js';
 import { registerMethods } from './calls.js';
 import { interceptStreams, type StreamListener } from './stream-hook.js';
+import type { ClientPresence } from '../../lib/client-presence.js';
+import { trackSocket } from '../call/track-clients.js';
 
 /** The options that the built-in server and the grpc-js server share. */
 export interface CommonServerOptions {
@@ -28,6 +30,8 @@ export interface CommonServerOptions {
   readonly budget: MemoryBudget;
   /** Serves HTTP/2 requests that are not gRPC. Default: grpc-js rejects them with status 415. */
   readonly onHttpRequest?: StreamListener | undefined;
+  /** Tracks whether clients reach this member. Default: they are not tracked. */
+  readonly clients?: ClientPresence | undefined;
   /** Adds services that are implemented by a grpc-js plugin, such as reflection. */
   readonly addServices?: ((server: Server) => void) | undefined;
 }
@@ -80,6 +84,10 @@ export class GrpcJsServer {
     const session = this.acceptRelayed(socket, socket);
     if (session === undefined || limits === undefined) return;
     session.setLocalWindowSize(limits.windowBytes);
+    const track = trackSocket(this.#options.clients, socket, () => {
+      if (!session.destroyed) session.ping(() => undefined);
+    });
+    session.on('stream', (_, headers) => track(headers[':path']));
     const unused = clock.setTimer(() => {
       this.#log.warn({ remoteAddress, remotePort }, 'unused', `no request within ${limits.unusedMs} ms`);
       session.destroy();

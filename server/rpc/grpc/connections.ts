@@ -18,6 +18,7 @@ import { Http2MessageStream } from './message-stream.js';
 import { ARRIVING_BYTES, UnaryStream } from './unary-stream.js';
 import { HeapAccount } from '../../lib/heap-account.js';
 import { admitRelayed } from './relay-admission.js';
+import { trackSocket } from '../call/track-clients.js';
 
 /** The values of `--grpc-server`. */
 export type GrpcServerKind = 'builtin' | 'grpc-js';
@@ -94,6 +95,7 @@ export class GrpcConnections {
     const { clock, windowBytes, throttle, heap = new HeapAccount() } = this.#options;
     const address = addressOn(socket);
     const relayed = new Relay((connection) => this.#relay(connection, socket), heap);
+    const track = trackSocket(this.#options.clients, socket, () => connection.ping());
     const connection: Http2Connection = new Http2Connection(socket, {
       clock,
       streamsMax: streamsMaxOf(this.#options),
@@ -101,9 +103,13 @@ export class GrpcConnections {
       throttle,
       keepaliveMs: KEEPALIVE_MS,
       unusedMs: { timeout: unusedMs, grace: unusedGraceMs },
-      accept: (stream, headers) =>
-        this.#serve(stream, headers, credentialsIn(headers, socket, address)) ??
-        admitRelayed(stream, headers, heap, () => relayed.take(stream, headers, connection.roundTrips)),
+      accept: (stream, headers) => {
+        track(headers[':path']);
+        return (
+          this.#serve(stream, headers, credentialsIn(headers, socket, address)) ??
+          admitRelayed(stream, headers, heap, () => relayed.take(stream, headers, connection.roundTrips))
+        );
+      },
       onError: ({ code, message }) => this.#log.warn(socket, code, message),
     });
     this.#open.add(connection);

@@ -113,10 +113,9 @@ export class Http2Connection implements StreamTransport {
     this.#receiveWindow = windowBytes;
     this.#resets = new ResetLimit(clock);
     this.#writeBuffer = new WriteBuffer(socket, () => this.#pumpWaiting());
-    const ping = (payload: Buffer): void => this.send({ type: frameType.ping, flags: 0, stream: 0, payload });
-    this.roundTrips = new RoundTrips(clock, ping);
+    this.roundTrips = new RoundTrips(clock, (payload) => this.ping(payload));
     this.#keepalive = new Keepalive(clock, options.keepaliveMs, {
-      ping: () => ping(Buffer.alloc(8)),
+      ping: () => this.ping(),
       expire: () => socket.destroy(),
     });
     this.#unusedTimer = clock.setTimer(() => this.#endUnused(), unusedMs.timeout);
@@ -137,6 +136,10 @@ export class Http2Connection implements StreamTransport {
     this.#acceptedMax = this.#lastStream;
     this.#sendGoAway(this.#lastStream, constants.NGHTTP2_NO_ERROR);
     this.#endIfIdle();
+  }
+
+  ping(payload: Buffer = Buffer.alloc(8)): void {
+    this.send({ type: frameType.ping, flags: 0, stream: 0, payload });
   }
 
   // StreamTransport: the methods that the streams call.

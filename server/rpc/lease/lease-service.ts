@@ -19,8 +19,8 @@ export interface LeaseDeps extends StreamDeps {
 export function serveLeases(calls: UnaryCalls, leases: LeaseMember, deps: LeaseDeps): void {
   const { leaseGrant, leaseRevoke, leaseTimeToLive, leaseLeases } = LeaseDefinition.methods;
 
-  calls.serve(LeaseDefinition, leaseGrant, async ({ ID, TTL }, { options }) =>
-    leaseGrantToWire(await leases.grant({ id: ID, ttl: TTL }, options)),
+  calls.serve(LeaseDefinition, leaseGrant, async ({ ID, TTL, outageGraceMs }, { options }) =>
+    leaseGrantToWire(await leases.grant({ id: ID, ttl: TTL, outageGraceMs }, options)),
   );
 
   calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options }) => {
@@ -43,8 +43,8 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, deps: LeaseD
   serveKeepAlive(leases, deps);
 }
 
-export function leaseGrantToWire({ header, id, ttl }: LeaseGrantReply) {
-  return { header: headerToWire(header), ID: id, TTL: ttl, error: '' };
+export function leaseGrantToWire({ header, id, ttl, outageGraceMs }: LeaseGrantReply) {
+  return { header: headerToWire(header), ID: id, TTL: ttl, error: '', outageGraceMs };
 }
 
 /** Converts the result without its keys. */

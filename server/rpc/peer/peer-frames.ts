@@ -187,6 +187,8 @@ function toWire(message: Exclude<PeerMessage, { readonly kind: 'raft' }>): WireF
       const value = { boot: BigInt(boot), sentAt, wallMs: BigInt(wallMs), timeMs: BigInt(timeMs) };
       return { $case: 'clockResponse', value };
     }
+    case 'clientReport':
+      return { $case: 'clientReport', value: { connectedMs: BigInt(message.connectedMs) } };
     case 'heapReport':
       return {
         $case: 'heapReport',
@@ -326,6 +328,8 @@ export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
       const times = { wallMs: safeInteger(wallMs), timeMs: safeInteger(timeMs) };
       return [{ kind: 'clockResponse', boot: safeInteger(boot), sentAt, ...times }];
     }
+    case 'clientReport':
+      return [{ kind: 'clientReport', connectedMs: safeInteger(frame.value.connectedMs) }];
     case 'heapReport': {
       const { limitBytes, otherBytes } = frame.value;
       return [{ kind: 'heapReport', limitBytes: safeInteger(limitBytes), otherBytes: safeInteger(otherBytes) }];

@@ -225,7 +225,11 @@ export class SessionRequests {
       case 'compact':
         return compactFrom(operation.value);
       case 'leaseGrant':
-        return this.#deps.sessions.grantCommand({ id: operation.value.ID, ttl: operation.value.TTL });
+        return this.#deps.sessions.grantCommand({
+          id: operation.value.ID,
+          ttl: operation.value.TTL,
+          outageGraceMs: operation.value.outageGraceMs,
+        });
       case 'leaseRevoke':
         if (operation.value.forced === true) return this.#deps.sessions.forcedRevokeCommand(operation.value.ID);
         return { kind: 'leaseRevoke', id: operation.value.ID };

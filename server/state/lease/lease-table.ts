@@ -27,7 +27,10 @@ interface Attached {
 }
 
 /** The read-only part of the table, for code outside apply. */
-export type LeaseView = Pick<LeaseTable, 'size' | 'get' | 'keyCount' | 'keysOf' | 'everyKey' | 'all' | 'owners'>;
+export type LeaseView = Pick<
+  LeaseTable,
+  'size' | 'get' | 'keyCount' | 'keysOf' | 'everyKey' | 'all' | 'owners' | 'hasOutageGrace'
+>;
 
 export function ownerOfLease(lease: LeaseInfo | undefined): Owner {
   return lease?.owner ?? lease?.client ?? '';
@@ -39,9 +42,15 @@ export class LeaseTable {
   /** The attached keys by lease ID. Leases without keys are omitted to save memory. */
   readonly #attached = new Map<bigint, Attached>();
   #attachedKeys = 0;
+  #withOutageGrace = 0;
 
   get size(): number {
     return this.#leases.size;
+  }
+
+  /** Whether any lease has an outage grace. */
+  get hasOutageGrace(): boolean {
+    return this.#withOutageGrace > 0;
   }
 
   get heapBytes(): number {
@@ -84,6 +93,7 @@ export class LeaseTable {
   /** Adds a lease, or replaces it when a checkpoint has recorded its remaining TTL. */
   set(lease: LeaseInfo): void {
     const added = this.#leases.has(lease.id) ? 0 : 1;
+    if (lease.outageGraceMs !== undefined) this.#withOutageGrace += added;
     const owner = this.owners.add(ownerOfLease(lease), added, added * LEASE_BYTES);
     // The leases of a client share one copy of its name.
     this.#leases.set(lease.id, owner === lease.client ? { ...lease, client: owner } : lease);
@@ -93,6 +103,7 @@ export class LeaseTable {
   remove(id: bigint): void {
     assert(!this.#attached.has(id), 'removed lease still has keys', { id });
     this.owners.add(ownerOfLease(this.get(id)), -1, -LEASE_BYTES);
+    if (this.get(id)?.outageGraceMs !== undefined) this.#withOutageGrace -= 1;
     this.#leases.delete(id);
   }
 

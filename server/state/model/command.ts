@@ -182,6 +182,8 @@ export interface LeaseGrantCommand {
   /** The lease ID, never 0n. */
   readonly id: bigint;
   readonly ttlMs: number;
+  /** How long the lease may wait for its client after an outage. Absent for an ordinary lease. */
+  readonly outageGraceMs?: number;
 }
 
 /** Revokes a lease at a client's request. */

@@ -38,6 +38,8 @@ export interface LeaseInfo {
   readonly id: bigint;
   /** The full TTL with which the lease was granted. */
   readonly ttlMs: number;
+  /** How long the lease may wait for its client after an outage. Absent for an ordinary lease. */
+  readonly outageGraceMs?: number;
   /** The remaining TTL at the last checkpoint, which a new leader starts from. 0 means the full TTL. */
   readonly remainingMs: number;
   /** The index of the log entry that granted the lease. It distinguishes leases that reuse an ID. */
@@ -104,7 +106,7 @@ export type CommandResult =
   | { readonly kind: 'txn'; readonly succeeded: boolean; readonly results: readonly TxnOpResult[] }
   | { readonly kind: 'compact' }
   | { readonly kind: 'publishMember' }
-  | { readonly kind: 'leaseGrant'; readonly id: bigint; readonly ttlMs: number }
+  | { readonly kind: 'leaseGrant'; readonly id: bigint; readonly ttlMs: number; readonly outageGraceMs?: number }
   | { readonly kind: 'leaseRevoke' }
   /**
    * `expired` lists the leases that ended. The command's other leases no longer existed, or were skipped to limit the

@@ -14,6 +14,7 @@ import type { AppliedPoint } from '../member-store.js';
 import type { StateHash } from '../state-hash.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 import { openRecord } from './record.js';
+import { outageGraceOf } from '../../state/model/outage-grace.js';
 
 /** Which stored copy (generation) of the state and log is in use, and the entry after which its log starts. */
 export interface ActiveGeneration {
@@ -123,7 +124,8 @@ export function memberFrom(record: storageProto.MemberRecord): MemberRecord {
   return { id, name, peerUrls, clientUrls, ...(removed && { isRemoved: true }), ...(willVote && { willVote }) };
 }
 
-export function encodeLease({ id, ttlMs, remainingMs, grantedIndex, owner = 0, client = '' }: LeaseInfo): Uint8Array {
+export function encodeLease(lease: LeaseInfo): Uint8Array {
+  const { id, ttlMs, remainingMs, grantedIndex, owner = 0, client = '', outageGraceMs } = lease;
   const message: storageProto.StoredLease = {
     id,
     ttlMs: BigInt(ttlMs),
@@ -131,13 +133,21 @@ export function encodeLease({ id, ttlMs, remainingMs, grantedIndex, owner = 0, c
     grantedIndex: BigInt(grantedIndex),
     owner: BigInt(owner),
     client,
+    outageGraceMs,
   };
   return writer.encodeBytes((to) => storageProto.StoredLease.encode(message, to));
 }
 
 export function decodeLease(payload: Buffer): LeaseInfo {
-  const { id, ttlMs, remainingMs, grantedIndex, owner, client } = storageProto.StoredLease.decode(payload);
-  const lease = { id, ttlMs: safe(ttlMs), remainingMs: safe(remainingMs), grantedIndex: safe(grantedIndex) };
+  const { id, ttlMs, remainingMs, grantedIndex, owner, client, outageGraceMs } =
+    storageProto.StoredLease.decode(payload);
+  const lease = {
+    id,
+    ttlMs: safe(ttlMs),
+    remainingMs: safe(remainingMs),
+    grantedIndex: safe(grantedIndex),
+    ...outageGraceOf({ outageGraceMs }),
+  };
   if (client !== '') return { ...lease, client };
   return owner === 0n ? lease : { ...lease, owner: safe(owner) };
 }

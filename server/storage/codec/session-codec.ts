@@ -15,6 +15,7 @@ import type {
 } from '../../state/model/result.js';
 import { queryFromWire, queryToWire } from './query-codec.js';
 import { keyValueFrom, keyValueToWire } from './revision-codec.js';
+import { outageGraceOf } from '../../state/model/outage-grace.js';
 
 const writer = new ReusedWriter(() => new BinaryWriter());
 
@@ -97,7 +98,7 @@ function resultToWire(result: SessionResult): WireOutcome {
     case 'compact':
       return { $case: 'compact', value: {} };
     case 'leaseGrant':
-      return { $case: 'leaseGrant', value: { id: result.id, ttlMs: BigInt(result.ttlMs) } };
+      return { $case: 'leaseGrant', value: { id: result.id, ttlMs: BigInt(result.ttlMs), ...outageGraceOf(result) } };
     case 'leaseRevoke':
       return { $case: 'leaseRevoke', value: {} };
     case 'void':
@@ -124,7 +125,12 @@ function resultFromWire(outcome: Exclude<WireOutcome, { $case: 'refusal' }>): Se
       throw new RangeError(`the reply to a session write holds a ${op.kind} result`);
     }
     case 'leaseGrant':
-      return { kind: 'leaseGrant', id: outcome.value.id, ttlMs: safeInteger(outcome.value.ttlMs) };
+      return {
+        kind: 'leaseGrant',
+        id: outcome.value.id,
+        ttlMs: safeInteger(outcome.value.ttlMs),
+        ...outageGraceOf(outcome.value),
+      };
     case 'grantAcquire': {
       const { place, token, slots, change } = outcome.value;
       const numbers = { place: safeInteger(place), token: safeInteger(token), change: safeInteger(change) };

@@ -13,6 +13,7 @@ import { causeCodes, decodeDeleteCause, keyValueFrom, keyValueToWire } from '../
 import type { StoredRevision } from '../member-store.js';
 import { type PackedRevision, unpacked } from '../state-scan.js';
 import type { LeafElement } from './bolt-page.js';
+import { outageGraceOf } from '../../state/model/outage-grace.js';
 
 const REVISION_BYTES = 17;
 const SEPARATOR = 0x5f;
@@ -123,16 +124,21 @@ export function revisionKey({ main, sub }: Revision): Buffer {
 }
 
 /** Encodes a lease for etcd, which stores whole seconds. Times are rounded up, so that no lease expires early. */
-export function leaseElement({ id, ttlMs, remainingMs }: LeaseInfo): LeafElement {
+export function leaseElement({ id, ttlMs, remainingMs, outageGraceMs }: LeaseInfo): LeafElement {
   const seconds = (ms: number): bigint => BigInt(Math.ceil(ms / 1_000));
-  const value = EtcdLease.encode({ id, ttl: seconds(ttlMs), remainingTtl: seconds(remainingMs) }).finish();
+  const value = EtcdLease.encode({
+    id,
+    ttl: seconds(ttlMs),
+    remainingTtl: seconds(remainingMs),
+    outageGraceMs,
+  }).finish();
   return { key: number64(BigInt.asUintN(64, id)), value };
 }
 
 /** Decodes etcd's lease. It restarts with its full TTL, because its client may have renewed it after the backup. */
 export function leaseFrom({ value }: LeafElement<Buffer>, grantedIndex: number): LeaseInfo {
-  const { id, ttl } = EtcdLease.decode(value);
-  return { id, ttlMs: safeInteger(ttl) * 1_000, remainingMs: 0, grantedIndex };
+  const { id, ttl, outageGraceMs } = EtcdLease.decode(value);
+  return { id, ttlMs: safeInteger(ttl) * 1_000, remainingMs: 0, grantedIndex, ...outageGraceOf({ outageGraceMs }) };
 }
 
 export function userElement({ name, password, roles }: UserRecord): LeafElement {

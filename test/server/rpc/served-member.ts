@@ -157,6 +157,7 @@ async function startMember({
     sessions,
     grants,
     stats: stats.calls,
+    clients: node.clients,
     diagnosis: plainDiagnosis({
       node,
       store,

@@ -559,6 +559,8 @@ export interface LeaseGrantCommand {
   id: bigint;
   /** The lease's TTL in milliseconds. */
   ttlMs: bigint;
+  /** How long the lease may wait for its client after an outage, in milliseconds. Requires feature level 8. */
+  outageGraceMs?: number | undefined;
 }
 
 /** Revokes a lease and deletes its keys in one revision. */
@@ -3328,7 +3330,7 @@ export const ChangeMemberCommand: MessageFns<ChangeMemberCommand> = {
 };
 
 function createBaseLeaseGrantCommand(): LeaseGrantCommand {
-  return { id: 0n, ttlMs: 0n };
+  return { id: 0n, ttlMs: 0n, outageGraceMs: undefined };
 }
 
 export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
@@ -3344,6 +3346,9 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
         throw new globalThis.Error("value provided for field message.ttlMs of type int64 too large");
       }
       writer.uint32(16).int64(message.ttlMs);
+    }
+    if (message.outageGraceMs !== undefined) {
+      writer.uint32(24).uint32(message.outageGraceMs);
     }
     return writer;
   },
@@ -3377,6 +3382,14 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
             message.ttlMs = reader.int64() as bigint;
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.outageGraceMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3396,6 +3409,7 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
     const message = createBaseLeaseGrantCommand();
     message.id = (object.id !== undefined && object.id !== null) ? BigInt(object.id) : 0n;
     message.ttlMs = (object.ttlMs !== undefined && object.ttlMs !== null) ? BigInt(object.ttlMs) : 0n;
+    message.outageGraceMs = object.outageGraceMs ?? undefined;
     return message;
   },
 };

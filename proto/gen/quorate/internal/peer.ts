@@ -150,7 +150,16 @@ export interface PeerFrame {
     | //
     /** The response to a clock request. */
     { $case: "clockResponse"; value: ClockResponse }
+    | //
+    /** Reports that clients reach the sender. Sent only while a lease has an outage grace. */
+    { $case: "clientReport"; value: ClientReport }
     | undefined;
+}
+
+/** Reports that a client has reached a member since that member's previous check. */
+export interface ClientReport {
+  /** The age of the oldest active client connection in milliseconds, or 0 if there were only new calls. */
+  connectedMs: bigint;
 }
 
 /** Requests a member's wall clock and quorum clock. */
@@ -750,6 +759,9 @@ export const PeerFrame: MessageFns<PeerFrame> = {
       case "clockResponse":
         ClockResponse.encode(message.frame.value, writer.uint32(90).fork()).join();
         break;
+      case "clientReport":
+        ClientReport.encode(message.frame.value, writer.uint32(98).fork()).join();
+        break;
     }
     return writer;
   },
@@ -855,6 +867,14 @@ export const PeerFrame: MessageFns<PeerFrame> = {
             message.frame = { $case: "clockResponse", value: ClockResponse.decode(reader, reader.uint32()) };
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.frame = { $case: "clientReport", value: ClientReport.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -939,7 +959,73 @@ export const PeerFrame: MessageFns<PeerFrame> = {
         }
         break;
       }
+      case "clientReport": {
+        if (object.frame?.value !== undefined && object.frame?.value !== null) {
+          message.frame = { $case: "clientReport", value: ClientReport.fromPartial(object.frame.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseClientReport(): ClientReport {
+  return { connectedMs: 0n };
+}
+
+export const ClientReport: MessageFns<ClientReport> = {
+  encode(message: ClientReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.connectedMs !== 0n) {
+      if (BigInt.asUintN(64, message.connectedMs) !== message.connectedMs) {
+        throw new globalThis.Error("value provided for field message.connectedMs of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.connectedMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClientReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClientReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.connectedMs = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ClientReport>): ClientReport {
+    return ClientReport.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClientReport>): ClientReport {
+    const message = createBaseClientReport();
+    message.connectedMs = (object.connectedMs !== undefined && object.connectedMs !== null)
+      ? BigInt(object.connectedMs)
+      : 0n;
     return message;
   },
 };

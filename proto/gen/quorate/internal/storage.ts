@@ -130,6 +130,8 @@ export interface StoredLease {
   owner: bigint;
   /** Without a user, the name of the client that created the lease. May be empty. The state hash excludes it too. */
   client: string;
+  /** How long the lease may wait for its client after an outage, in milliseconds. Requires feature level 8. */
+  outageGraceMs?: number | undefined;
 }
 
 /** The replicated clock and the session ID counter, which all client sessions share. */
@@ -395,6 +397,8 @@ export interface EtcdLease {
   ttl: bigint;
   /** The remaining TTL in seconds at the last checkpoint, or 0 if the full TTL applies. */
   remainingTtl: bigint;
+  /** How long the lease may wait for its client after an outage, in milliseconds. etcd ignores this field. */
+  outageGraceMs?: number | undefined;
 }
 
 /** A tombstone in a backup file: etcd's KeyValue message, extended with the cause of the deletion. */
@@ -899,7 +903,7 @@ export const MemberRecord: MessageFns<MemberRecord> = {
 };
 
 function createBaseStoredLease(): StoredLease {
-  return { id: 0n, ttlMs: 0n, remainingMs: 0n, grantedIndex: 0n, owner: 0n, client: "" };
+  return { id: 0n, ttlMs: 0n, remainingMs: 0n, grantedIndex: 0n, owner: 0n, client: "", outageGraceMs: undefined };
 }
 
 export const StoredLease: MessageFns<StoredLease> = {
@@ -936,6 +940,9 @@ export const StoredLease: MessageFns<StoredLease> = {
     }
     if (message.client !== "") {
       writer.uint32(50).string(message.client);
+    }
+    if (message.outageGraceMs !== undefined) {
+      writer.uint32(56).uint32(message.outageGraceMs);
     }
     return writer;
   },
@@ -1001,6 +1008,14 @@ export const StoredLease: MessageFns<StoredLease> = {
             message.client = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.outageGraceMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1028,6 +1043,7 @@ export const StoredLease: MessageFns<StoredLease> = {
       : 0n;
     message.owner = (object.owner !== undefined && object.owner !== null) ? BigInt(object.owner) : 0n;
     message.client = object.client ?? "";
+    message.outageGraceMs = object.outageGraceMs ?? undefined;
     return message;
   },
 };
@@ -2974,7 +2990,7 @@ export const SnapshotHeader: MessageFns<SnapshotHeader> = {
 };
 
 function createBaseEtcdLease(): EtcdLease {
-  return { id: 0n, ttl: 0n, remainingTtl: 0n };
+  return { id: 0n, ttl: 0n, remainingTtl: 0n, outageGraceMs: undefined };
 }
 
 export const EtcdLease: MessageFns<EtcdLease> = {
@@ -2996,6 +3012,9 @@ export const EtcdLease: MessageFns<EtcdLease> = {
         throw new globalThis.Error("value provided for field message.remainingTtl of type int64 too large");
       }
       writer.uint32(24).int64(message.remainingTtl);
+    }
+    if (message.outageGraceMs !== undefined) {
+      writer.uint32(8000).uint32(message.outageGraceMs);
     }
     return writer;
   },
@@ -3037,6 +3056,14 @@ export const EtcdLease: MessageFns<EtcdLease> = {
             message.remainingTtl = reader.int64() as bigint;
             continue;
           }
+          case 1000: {
+            if (tag !== 8000) {
+              break;
+            }
+
+            message.outageGraceMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3059,6 +3086,7 @@ export const EtcdLease: MessageFns<EtcdLease> = {
     message.remainingTtl = (object.remainingTtl !== undefined && object.remainingTtl !== null)
       ? BigInt(object.remainingTtl)
       : 0n;
+    message.outageGraceMs = object.outageGraceMs ?? undefined;
     return message;
   },
 };

@@ -370,6 +370,7 @@ export interface ClusterEvent {
    *   grant-forced        an operator forcibly released a lock, permit or leadership, or a client stole a lock
    *   grants-lost         the number of such losses that exceeded the rate limit of the three kinds above
    *   leases-expired      many leases expired within seconds
+   *   leases-waiting      leases with an outage grace are past their TTL, and wait for their clients
    *   history-compacted   this member had the oldest history compacted, to avoid a NOSPACE alarm
    *   alarm-raised        a member ran out of space or has corrupt data
    *   alarm-cleared       an alarm was cleared

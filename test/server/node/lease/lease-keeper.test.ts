@@ -8,6 +8,7 @@ import type { Command } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { grant, put, revoke } from '../../state/commands.js';
 import { VirtualClock } from '../virtual-clock.js';
+import { Outages } from '../../../../server/node/lease/outages.js';
 
 const TERM = 3;
 const CHECKPOINT_MS = 10_000;
@@ -23,6 +24,7 @@ class KeeperFixture {
 
   becomeLeader(): LeaseKeeper {
     this.keeper = new LeaseKeeper({
+      outages: new Outages(),
       term: TERM,
       leases: this.machine.leases,
       clock: this.clock,

@@ -30,6 +30,11 @@ const answers: fc.Arbitrary<PeerMessage> = fc.record({
   refused: fc.array(safe, { maxLength: 5 }),
 });
 
+it('a client report round-trips', () => {
+  const sent: PeerMessage[] = [{ kind: 'clientReport', connectedMs: 2 ** 40 }];
+  expect(encodeFrames(sent).flatMap(messagesFrom)).toEqual(sent);
+});
+
 describe('peer encoding of Raft messages', () => {
   it('round-trips in order, with a separate frame for each message that carries log entries', () => {
     const raft = message.map((sent): PeerMessage => ({ kind: 'raft', message: sent }));

@@ -115,7 +115,7 @@ function drawCommand(machine: StateMachine, random: Random, level: number, attem
   const commands: readonly Command[] = [
     ...ops.map((op) => txn({ success: [op] })),
     grant(lease),
-    grant(lease),
+    { ...grant(lease), ...(level >= 8 && { outageGraceMs: 60_000 }) },
     { kind: 'leaseRevoke', id: lease, ...(level >= 7 && { isForced: true }) },
     acquire(attempt, lease, { names: [name], mayWait: false, lockDelayMs: random.below(2) * 60_000 }),
     acquire(attempt, lease, { names: lockNames(20, 'm'), mayWait: false }),
@@ -153,6 +153,8 @@ it.each(Array.from({ length: FEATURE_LEVEL - 3 }, (_, index) => 4 + index))(
         await cluster.run(Promise.allSettled([requests.proposeForHeader(command, undefined)]));
       }
       const { machine: restored } = await restoredFrom(await backUp(cluster, member), { bumpRevision: 0 });
+      for (const { id, outageGraceMs } of original.leases.all())
+        expect(restored.leases.get(id)?.outageGraceMs).toBe(outageGraceMs);
       for (let at = 0; at < STEPS; at += 1) {
         const command = drawCommand(original, random, original.level, `after ${at}`);
         expect(effectOf(restored, command), `seed ${seed}, step ${at}`).toEqual(effectOf(original, command));

@@ -23,6 +23,7 @@ const nothing = (): void => undefined;
 
 export interface SessionEndpointDeps {
   readonly kv: KvMember;
+  readonly clients: StreamMember['clients'];
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
   readonly sessions: SessionMember;
@@ -38,6 +39,7 @@ export interface SessionEndpointDeps {
 
 export class SessionEndpoint implements StreamMember {
   readonly process: SimProcess;
+  readonly clients: StreamMember['clients'];
   readonly #deps: SessionEndpointDeps;
   readonly #limiter = new RequestLimiter();
   readonly #longCalls = new LongCalls();
@@ -48,6 +50,7 @@ export class SessionEndpoint implements StreamMember {
   constructor(deps: SessionEndpointDeps) {
     const { kv: member, leases, grants, sessions, process: clock } = deps;
     this.process = clock;
+    this.clients = deps.clients;
     this.#deps = deps;
     this.#exchanges = new MemberSessions({
       member,

@@ -181,6 +181,8 @@ function describePeerMessage(message: PeerMessage): string {
       return 'clockRequest';
     case 'clockResponse':
       return `clockResponse wall=${message.wallMs} time=${message.timeMs}`;
+    case 'clientReport':
+      return `clientReport connected=${message.connectedMs}`;
     case 'heapReport':
       return `heapReport limit=${message.limitBytes} other=${message.otherBytes}`;
     case 'stateCheck':
@@ -208,6 +210,7 @@ const CODES: Readonly<Record<Message['type'] | Exclude<TracedMessage['kind'], 'r
   heapReport: 15,
   clockRequest: 16,
   clockResponse: 17,
+  clientReport: 18,
 };
 
 function codeOf(message: TracedMessage): number {

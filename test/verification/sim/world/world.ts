@@ -503,6 +503,7 @@ export class World {
     const hasHeartbeats = incarnation.features.known > 0 && sendsHeartbeats(this.plan.seed, id);
     const sessions = new SessionEndpoint({
       ...deps,
+      clients: node.clients,
       leases,
       grants,
       sessions: memberSessions,

@@ -1,0 +1,195 @@
+/** Tests how long the leader keeps leases with an outage grace. Their TTL is 10 s. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { FEATURES } from '../../../../server/node/options.js';
+import { MEMBER } from '../../../../server/state/model/caller.js';
+import { NodeCluster } from '../node-cluster.js';
+
+/** Starts three members, of which member 1 leads. Clients use member 2. */
+async function start(levelOfThird = FEATURES.known) {
+  const cluster = new NodeCluster(3, { heartbeatMs: 250, electionMs: 1_000, checkInvariants: false });
+  onTestFinished(() => expect(cluster.fatals).toEqual([]));
+  cluster.releaseOf = (id) => (id === 3n ? { ...FEATURES, known: levelOfThird } : FEATURES);
+  await cluster.startAll();
+  cluster.member(1n).node.campaign();
+  await cluster.untilLeader();
+  await cluster.quiet();
+  const member = () => cluster.member(2n);
+  const advance = (ms: number) => cluster.clock.advance(ms);
+  const exists = (id = 1n): boolean => member().node.machine.leases.get(id) !== undefined;
+  return {
+    cluster,
+    member,
+    advance,
+    exists,
+    grant: (id = 1n, outageGraceMs = 120_000) => cluster.run(member().leases.grant({ id, ttl: 10n, outageGraceMs })),
+    renew: async (id: bigint) => expect((await cluster.run(member().leases.keepAlive(id))).ttl).toBe(10n),
+    /** Connects an idle client, which only responds to pings. */
+    connect: () => {
+      let [pings, responses] = [0, 0];
+      const received = (): number => (client.isSilent ? responses : (responses = pings));
+      const client = { isSilent: false, close: member().node.clients.add({ received, ping: () => (pings += 1) }) };
+      return client;
+    },
+    expectExpiryIn: async (ms: number) => {
+      await advance(ms - 400);
+      expect(exists()).toBe(true);
+      await advance(700);
+      expect(exists()).toBe(false);
+    },
+  };
+}
+
+describe('the grant of a lease with an outage grace', () => {
+  it('raises the feature level, and causes client reports only while the lease exists', async () => {
+    const { cluster, member, grant, connect, advance } = await start();
+    const isReporting = async (): Promise<boolean> => {
+      const kinds = new Set<string>();
+      await advance(500);
+      cluster.network = ({ message }) => {
+        kinds.add(message.kind);
+        return [1];
+      };
+      await advance(1_000);
+      return kinds.has('clientReport');
+    };
+    connect();
+    expect(await grant(2n, 0)).not.toHaveProperty('outageGraceMs');
+    expect([await isReporting(), member().node.machine.level]).toEqual([false, 0]);
+    expect(await grant()).toMatchObject({ outageGraceMs: 120_000 });
+    expect([await isReporting(), member().node.machine.level]).toEqual([true, 8]);
+    await cluster.run(member().leases.revoke(1n));
+    expect(await isReporting()).toBe(false);
+  });
+
+  it('is rejected beside an older member, and above the maximum', async () => {
+    const { grant } = await start(7);
+    await expect(grant()).rejects.toMatchObject({ code: 'UNIMPLEMENTED' });
+    await expect(grant(1n, 86_400_001)).rejects.toThrow('86400001, at most 86400000');
+  });
+});
+
+describe('a lease with an outage grace expires after its TTL', () => {
+  it('beside an idle client of a follower, although its own connection stays open', async () => {
+    const { connect, grant, expectExpiryIn } = await start();
+    connect().isSilent = true;
+    connect();
+    await grant();
+    await expectExpiryIn(10_000);
+  });
+
+  it('beside a client that polls on new connections', async () => {
+    const { member, advance, grant, expectExpiryIn } = await start();
+    await grant();
+    for (let poll = 0; poll < 4; poll += 1) {
+      await advance(2_000);
+      member().node.clients.called();
+    }
+    await expectExpiryIn(2_000);
+  });
+
+  it.each([false, true])('beside a client that always renews late (reconnects: %s)', async (reconnects) => {
+    const { connect, advance, grant, renew, expectExpiryIn } = await start();
+    const client = connect();
+    await grant(2n);
+    if (reconnects) await advance(9_000).then(() => renew(2n));
+    await grant();
+    await advance(9_000);
+    if (reconnects) client.close();
+    connect();
+    await renew(2n);
+    await expectExpiryIn(1_000);
+  });
+
+  it('together with an ordinary lease after a leader change', async () => {
+    const { cluster, connect, advance, grant, renew, exists } = await start();
+    connect();
+    await grant(3n, 1_000);
+    for (let round = 0; round < 4; round += 1) await advance(3_000).then(() => renew(3n));
+    await grant();
+    await grant(2n, 0);
+    cluster.crash(1n);
+    await advance(9_000);
+    await renew(3n);
+    await cluster.until(() => !exists(2n));
+    expect(exists()).toBe(false);
+  });
+});
+
+describe('a lease with an outage grace waits', () => {
+  it.each([7_000, 15_000, 60_000].flatMap((ms) => [[ms, 'silent'] as const, [ms, 'closed'] as const]))(
+    'for a TTL after %i ms with %s connections',
+    async (ms, kind) => {
+      const { connect, advance, grant, exists, expectExpiryIn } = await start();
+      const client = connect();
+      await grant();
+      await grant(2n, 0);
+      await advance(3_300);
+      client.isSilent = true;
+      if (kind === 'closed') client.close();
+      await advance(ms);
+      expect(exists(2n)).toBe(false);
+      if (kind === 'closed') connect();
+      client.isSilent = false;
+      await expectExpiryIn(10_000);
+    },
+  );
+
+  it('for its clients after a restart of all members', async () => {
+    const { cluster, connect, advance, grant, expectExpiryIn } = await start();
+    await grant();
+    await cluster.stopAll();
+    await cluster.startAll();
+    await advance(20_000);
+    connect();
+    await expectExpiryIn(10_000);
+  });
+
+  it.each(['proxy restart', 'freeze', 'lost quorum', 'restart'])('while clients return after a %s', async (fault) => {
+    const { cluster, connect, advance, grant, renew, expectExpiryIn } = await start();
+    const client = connect();
+    for (let id = 1n; id <= 12n; id += 1n) await grant(id);
+    await advance(2_000);
+    if (fault === 'proxy restart') client.close();
+    for (const id of cluster.ids) {
+      if (fault === 'freeze') cluster.pause(id);
+      if (fault === 'lost quorum') cluster.isolate(id);
+      if (fault === 'restart') cluster.crash(id);
+    }
+    if (fault !== 'proxy restart') await advance(15_000);
+    for (const id of cluster.ids) cluster.resume(id);
+    cluster.heal();
+    await cluster.startAll();
+    connect();
+    for (let id = 2n; id <= 12n; id += 1n) {
+      // The load of a returning fleet can cause an election.
+      if (id === 7n) await cluster.run((await cluster.untilLeader()).node.handOver());
+      await advance(4_000);
+      await renew(id);
+    }
+    await expectExpiryIn(5_000);
+  });
+
+  it('at most for its grace, with an event and a TTL of 0', async () => {
+    const { cluster, member, advance, grant, expectExpiryIn } = await start();
+    const { node, diagnosis } = cluster.member(1n);
+    diagnosis.start();
+    await grant(1n, 15_000);
+    await advance(20_000);
+    expect(node.waitingLeases).toBe(1);
+    expect(diagnosis.warnings()).toEqual([expect.stringContaining('wait for their clients')]);
+    expect(await cluster.run(member().leases.timeToLive({ id: 1n, keys: false }))).toMatchObject({ ttl: 0n });
+    await expectExpiryIn(5_000);
+    expect(node.waitingLeases).toBe(0);
+    expect(diagnosis.events(0, 100, MEMBER).filter(({ kind }) => kind === 'leases-waiting')).toHaveLength(1);
+  });
+
+  it('for the quorum of a renewal that arrives just before the end of its grace', async () => {
+    const { cluster, advance, grant, renew, exists } = await start();
+    await grant(1n, 5_000);
+    await advance(14_900);
+    cluster.network = ({ message }) => [message.kind === 'raft' ? 150 : 1];
+    await renew(1n);
+    await advance(2_000);
+    expect(exists()).toBe(true);
+  });
+});
