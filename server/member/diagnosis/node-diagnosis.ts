@@ -87,7 +87,7 @@ export class NodeDiagnosis implements Diagnosis {
 
   /** Must be created before the node starts. */
   constructor(deps: NodeDiagnosisDeps) {
-    const { node, transport, stats, clock, electionMs, diskCallMs, warnings, logger } = deps;
+    const { node, transport, stats, clock, electionMs, diskCallMs, logger } = deps;
     this.#deps = deps;
     this.#requests = new Requests(deps);
     this.#startedAt = clock.now();
@@ -100,7 +100,6 @@ export class NodeDiagnosis implements Diagnosis {
     const recorder = new EventRecorder({
       ...shared,
       nameOf,
-      warnings,
       catchUp,
       logger,
       warnings: () => this.#recordedWarnings(),
