@@ -22,6 +22,7 @@ interface SentOp {
   readonly wire: TxnOp;
   readonly ttl: number | undefined;
   readonly releases: Releasable | undefined;
+  readonly waitMs?: number;
 }
 
 interface SentTxn {
@@ -50,9 +51,12 @@ export function sendTxn(deps: TxnDeps, txn: SentTxn, given: CallOptions): Promis
 /** Lets a transaction wait for the cluster for as long as one of its locks can outlast an outage. */
 function withOutageTimeout({ timeoutMs }: TxnDeps, txn: SentTxn, options: CallOptions): CallOptions {
   let timeout = timeoutMs;
-  const extend = ({ waitMs = 0 }: Guard): void => void (timeout = Math.max(timeout, waitMs));
+  const extend = ({ waitMs = 0 }: Guard | SentOp): void => void (timeout = Math.max(timeout, waitMs));
   txn.guards?.forEach(extend);
-  for (const ops of [txn.success, txn.failure]) for (const { releases } of ops) releases?.guards.forEach(extend);
+  for (const ops of [txn.success, txn.failure]) for (const op of ops) {
+extend(op);
+op.releases?.guards.forEach(extend);
+}
   return timeout === timeoutMs ? options : { signal: options.signal, timeout };
 }
 

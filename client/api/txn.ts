@@ -45,6 +45,8 @@ export class Op<Result> {
   unknownOptions: readonly UnknownOption[] | undefined;
   /** @internal The lock that the operation releases. */
   releases: Releasable | undefined;
+  /** @internal See `Guard.waitMs`. */
+  declare waitMs?: number;
 
   /** @internal */
   constructor(wire: TxnOp, ttl?: number, onApplied?: (result: Result) => void) {

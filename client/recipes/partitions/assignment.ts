@@ -1,10 +1,12 @@
 import type { Lease } from '../../api/lease.js';
+import type { CallOptions } from '../../calls/caller.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Guard } from '../../wire/txn-wire.js';
-import { lost } from '../runtime/worker.js';
+import { lost, type Worker } from '../runtime/worker.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { LazyAbortController } from '../runtime/stopping.js';
+import { whenHeld } from '../runtime/under-lease.js';
 
 /** A partition or job that this process has been given. It works with `txn.require`, `fence` and `fenced`, like a lock. */
 export class Assignment {
@@ -14,13 +16,28 @@ export class Assignment {
   readonly #lease: Lease;
   readonly #ending = new LazyAbortController();
   readonly #stopping = new LazyAbortController();
+  /** Unlike `#ending`, it does not abort while the assignment is held. */
+  readonly #ended = new LazyAbortController();
+  readonly #forgetHolding: (() => void) | undefined;
   #end: string | undefined;
 
-  /** @internal The assignment lasts while `key` has the modRevision `token`. */
-  constructor(key: string, token: number, lease: Lease) {
+  /**
+   * @internal The assignment lasts while `key` has the modRevision `token`. `onGone` is called if an outage ends without
+   * that key, and must abort the signals.
+   */
+  constructor(key: string, token: number, worker: Worker, onGone: () => void) {
     this.token = token;
     this.#key = key;
-    this.#lease = lease;
+    this.#lease = worker.lease;
+    this.#forgetHolding = worker.lease.outage?.add({
+      guards: this.guards,
+      onLost: (failure) => {
+        this.#disown(failure ?? 'the job or partition was released during an outage');
+        // After a failed check, the key may still exist, and only the end of the lease frees it.
+        if (failure !== undefined) worker.end(lost(failure));
+        onGone();
+      },
+    });
   }
 
   /** Aborts when the function must return. A blocked event loop delays it: see {@link Assignment.assertHeld}. */
@@ -43,9 +60,19 @@ export class Assignment {
     }
   }
 
+  /**
+   * Waits while the assignment is at risk, as during its `outageGrace`, and resolves once
+   * {@link Assignment.assertHeld} passes. There is no default timeout.
+   *
+   * @throws GRANT_LOST, DEADLINE_EXCEEDED or CANCELED.
+   */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return whenHeld(this.#lease, this, options, this.#ended.signal);
+  }
+
   /** @internal */
   get guards(): readonly Guard[] {
-    return [{ key: this.#key, token: this.token }];
+    return [{ key: this.#key, token: this.token, waitMs: this.#lease.outage?.waitMs }];
   }
 
   /** @internal */
@@ -72,7 +99,18 @@ export class Assignment {
 
   /** @internal */
   end(reason: string): void {
-    this.#end ??= reason;
+    this.#disown(reason);
     this.stop(reason);
+  }
+
+  /** @internal Stops checking the key after outages, because this process has removed it. */
+  forgetKey(): void {
+    this.#forgetHolding?.();
+  }
+
+  #disown(reason: string): void {
+    this.#end ??= reason;
+    this.forgetKey();
+    this.#ended.abort(() => reason);
   }
 }

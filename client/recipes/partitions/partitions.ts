@@ -36,6 +36,7 @@ import {
 import { checkFunction } from '../runtime/arguments.js';
 import { logLateError } from '../runtime/late-errors.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
+import { outlastGrace } from '../runtime/under-lease.js';
 
 /** Options of `client.partitions`. */
 export interface PartitionsOptions {
@@ -245,7 +246,8 @@ class PartitionWorker {
       owners.set(index, kv.lease);
       if (kv.lease !== lease.id || this.#owned.has(index)) continue;
       this.#worker.deps.tokenMonitor.assigned(kv.modRevision);
-      const partition = Object.assign(new Assignment(kv.key, kv.modRevision, lease), { index });
+      const onGone = (): void => partition.end('the partition was released');
+      const partition = Object.assign(new Assignment(kv.key, kv.modRevision, this.#worker, onGone), { index });
       this.#owned.set(index, { partition, running: this.#work(partition) });
     }
     return owners;
@@ -260,6 +262,10 @@ class PartitionWorker {
     });
     const stop = (): void => partition.windDown('the worker is stopping');
     for (let failures = 1; !signal.aborted && !this.#worker.signal.aborted; failures += 1) {
+      if (this.#worker.lease.isInGrace) {
+        await outlastGrace(this.#worker.lease, signal);
+        continue;
+      }
       try {
         partition.assertHeld();
         return void (await this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), {

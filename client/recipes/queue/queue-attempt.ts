@@ -2,6 +2,7 @@
 import { REMEMBERED_CONSUMERS_MAX, slotOf, type StoredJob, withConsumer } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
 import type { Op } from '../../api/txn.js';
+import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
 import { type CallbackRun, reportCaught, runObserved } from '../../lib/callback-observer.js';
 import type { Timer } from '../../lib/clock.js';
@@ -11,6 +12,7 @@ import { Assignment } from '../partitions/assignment.js';
 import { logLateError } from '../runtime/late-errors.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { isAbortError } from '../runtime/stopping.js';
+import { outlastGrace } from '../runtime/under-lease.js';
 import { ALARM_PAUSE_MS, type Worker } from '../runtime/worker.js';
 import { deferralMs, findCandidates, transfer } from './queue-routing.js';
 import { FRONT, type QueueStore } from './queue-store.js';
@@ -80,7 +82,10 @@ export class Attempt<Value> {
     this.#kv = kv;
     this.#job = job;
     deps.worker.deps.tokenMonitor.assigned(kv.modRevision);
-    this.assignment = new Assignment(kv.key, kv.modRevision, deps.worker.lease);
+    this.assignment = new Assignment(kv.key, kv.modRevision, deps.worker, () => {
+ this.leavesSlotClosed = true;
+ this.onJobGone();
+});
   }
 
   async run(): Promise<void> {
@@ -126,8 +131,12 @@ export class Attempt<Value> {
     const { assignment } = this;
     const { worker, store, settings } = this.#deps;
     const { id, failures, losses, stopErrors = 0 } = this.#job;
+    while (worker.lease.isInGrace) {
+      await outlastGrace(worker.lease, assignment.stopSignal);
+      if (assignment.stopSignal.aborted) return this.handBack();
+    }
     // The process may have been paused for so long that the job has gone to another consumer.
-    assignment.assertHeld();
+    assertNotLost(assignment);
     if (worker.stopSignal.aborted) return this.handBack();
     const ackOp = (): Op<unknown> => this.#endOp(true);
     const given = Object.assign(assignment, { id, value, attempt: failures + losses + 1, ackOp });
@@ -148,6 +157,7 @@ export class Attempt<Value> {
         const isInterrupted =
           isAbortError(error, worker.signal) ||
           isAbortError(error, closing) ||
+          worker.isOutage(error) ||
           (isStopped && closing.aborted && isQuorateError(error, 'CLOSED'));
         const isExcused = isInterrupted || (isStopped && stopErrors < STOP_ERRORS_MAX);
         if (!isExcused) return this.#fail(error, lacksSpace(error) ? 'noSpace' : 'error');
@@ -266,16 +276,21 @@ export class Attempt<Value> {
     if (this.#ack === 'none') this.#ack = 'created';
     const ending = { token: this.assignment.token, id: this.#job.id, isDone };
     const claim = { consumer: worker.lease.id, slot: slotOf(this.#kv.key), takesNext, ending };
-    return store.claim(claim, () => (this.#ack = 'applied'));
+    const op = store.claim(claim, () => {
+      this.#ack = 'applied';
+      this.assignment.forgetKey();
+    });
+    if (worker.lease.outage !== undefined) op.waitMs = worker.lease.outage.waitMs;
+    return op;
   }
 
   /** Commits the end of an attempt. Returns false if it had ended before. */
   async #end(...ops: readonly Op<unknown>[]): Promise<boolean> {
     const { assignment } = this;
     const { worker } = this.#deps;
-    // A function that returns because of its signal has not completed the job.
-    if (assignment.isEnded) return false;
     try {
+      // A function that returns because of its signal has not completed the job.
+      if (assignment.isEnded) return false;
       await worker.commit(worker.deps.txn().then(...ops), worker.lease.signal);
       return true;
     } catch (error) {

@@ -168,6 +168,7 @@ export class QueueConsumer<Value> {
     });
     const ended = worker.spawn(running).then(() => {
       this.#running.delete(slot);
+      attempt.assignment.forgetKey();
       this.#deferralsInARow = attempt.isDeferred ? this.#deferralsInARow + 1 : 0;
       if (attempt.leavesSlotClosed) void worker.spawn(this.#reopen(slot));
       this.#changes.notify();

@@ -40,6 +40,11 @@ export function whenHeld(
   });
 }
 
+/** Waits until `lease` is held or lost, or `signal` aborts. Never rejects. */
+export function outlastGrace(lease: Lease, signal: AbortSignal): Promise<void> {
+  return lease.whenDecided({ signal }).catch(() => undefined);
+}
+
 export interface SharedLeaseDeps extends RetryDeps {
   readonly pool: LeasePool;
 }

@@ -2,7 +2,7 @@
 import { isName, NAME_BYTES_MAX } from '#common/recipes/fields.js';
 import type { Lease, Leases } from '../../api/lease.js';
 import type { Watch } from '../../api/watch.js';
-import type { CallOptions } from '../../calls/caller.js';
+import type { CallOptions, ClientState } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
@@ -11,6 +11,7 @@ import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.j
 import type { Revision } from '../../core/ids.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
+import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { Admission } from './admission.js';
 import { RETURN_MS } from './close-calls.js';
@@ -22,6 +23,7 @@ import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { checkStopTimeout, stopReason, stopTimeoutWarning } from './stopping.js';
 import { isLoss } from './under-lease.js';
+import { isUnreachable } from './unreachable.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
@@ -33,12 +35,13 @@ export interface WorkDeps extends RecipeDeps {
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
   readonly endLoop: EndLoop;
+  readonly state: () => ClientState;
   /** Names this process to operators. */
   readonly instance: string;
 }
 
 /** The options that `partitions.run`, `queue.process` and `feed.consume` share. */
-export interface WorkerOptions extends DisconnectOptions {
+export interface WorkerOptions extends DisconnectOptions, OutageOptions {
   /** The TTL of the lease in milliseconds, which is how long a dead process keeps its work. Default: 10,000. */
   readonly ttl?: number;
   /** Stops the work gracefully, as `client.close` does. The call then resolves. */
@@ -53,6 +56,7 @@ export interface WorkerOptions extends DisconnectOptions {
 export const WORKER_OPTIONS: NamesOf<WorkerOptions> = {
   ttl: true,
   releaseOnDisconnect: true,
+  outageGrace: true,
   signal: true,
   stopTimeout: true,
 };
@@ -122,6 +126,13 @@ export class Worker {
     if (isAbandoning() && tasks.closeCalls.unblock(this.#task).length > 0)
       await waitAtMost(clock, RETURN_MS, ended, signal);
     if (isAbandoning()) this.warn(stopTimeoutWarning(stopTimeout));
+  }
+
+  /** Whether a callback's `error` is due to an outage that this worker outlasts, and not to that of another client. */
+  isOutage(error: unknown): boolean {
+    const { deps, lease } = this;
+    if (lease.outage === undefined) return false;
+    return (lease.isInGrace || deps.state() !== 'connected') && isUnreachable(deps, error);
   }
 
   end(reason: unknown): void {
@@ -208,6 +219,7 @@ export async function runWorker(
   const { ttl = TTL_MS, signal } = spec;
   checkMs('ttl', ttl);
   graceOf(spec);
+  outageGraceOf(spec);
   checkStopTimeout(spec.stopTimeout);
   deps.tasks.assertOpen();
   const stopping = new AbortController();
@@ -225,7 +237,7 @@ export async function runWorker(
 
 async function runPeriods(
   deps: WorkDeps,
-  { name, ttl, takesOverKeys, releaseOnDisconnect }: WorkerSpec & { readonly ttl: number },
+  { name, ttl, takesOverKeys, releaseOnDisconnect, outageGrace }: WorkerSpec & { readonly ttl: number },
   task: WorkerTask,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
@@ -238,7 +250,7 @@ async function runPeriods(
     for (let losses = 1; !signal.aborted; losses += 1) {
       try {
         lease = await sendUntilDone(deps, name, signal, () =>
-          leases.grant({ ttl, releaseOnDisconnect, timeout: Math.min(innerTimeoutMs(deps), ttl), signal }),
+          leases.grant({ ttl, releaseOnDisconnect, outageGrace, timeout: Math.min(innerTimeoutMs(deps), ttl), signal }),
         );
         await runPeriod(new Worker(deps, lease, name, task), work);
       } catch (error) {
