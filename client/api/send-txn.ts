@@ -53,10 +53,11 @@ function withOutageTimeout({ timeoutMs }: TxnDeps, txn: SentTxn, options: CallOp
   let timeout = timeoutMs;
   const extend = ({ waitMs = 0 }: Guard | SentOp): void => void (timeout = Math.max(timeout, waitMs));
   txn.guards?.forEach(extend);
-  for (const ops of [txn.success, txn.failure]) for (const op of ops) {
-extend(op);
-op.releases?.guards.forEach(extend);
-}
+  for (const ops of [txn.success, txn.failure])
+    for (const op of ops) {
+      extend(op);
+      op.releases?.guards.forEach(extend);
+    }
   return timeout === timeoutMs ? options : { signal: options.signal, timeout };
 }
 

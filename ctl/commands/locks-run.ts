@@ -2,7 +2,7 @@
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Grant, Lease } from '@quorate/client';
+import type { Grant, Lease, LeaseGrantOptions } from '@quorate/client';
 import { toFailure } from '../core/failure.js';
 import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.js';
 import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.js';
@@ -28,12 +28,15 @@ export const run: Command = async (call) => {
   const [name = ''] = args;
   const [command = '', ...commandArgs] = rest;
   const ttlMs = opts.duration('ttl', TTL_MS_MIN) ?? TTL_MS;
+  const outageGraceMs = opts.duration('outage-grace') ?? 0;
   const isSkipped = opts.oneOf('if-held', ['fail', 'skip']) === 'skip';
   const giveUp = new AbortController();
   let running: SupervisedRun | undefined;
+  let stoppedBy: NodeJS.Signals | undefined;
   const forget = onForwardedSignal(
     call,
     (signal) => {
+      if (signal === 'SIGTERM' || signal === 'SIGINT') stoppedBy = signal;
       if (running === undefined) giveUp.abort(signal);
       else running.signal(signal);
     },
@@ -47,7 +50,8 @@ export const run: Command = async (call) => {
       () => output.note(`quoratectl: waiting for the lock ${JSON.stringify(name)}`),
       NOTICE_DELAY_MS,
     );
-    const held = await acquired(call, name, ttlMs, giveUp.signal).finally(() => clearTimeout(notice));
+    const terms = { ttl: ttlMs, outageGrace: Math.ceil(outageGraceMs) };
+    const held = await acquired(call, name, terms, giveUp.signal).finally(() => clearTimeout(notice));
     if (held === undefined) {
       output.note(`quoratectl: another client holds ${JSON.stringify(name)}`);
       return isSkipped ? 'done' : runExitCodes.notAcquired;
@@ -55,8 +59,21 @@ export const run: Command = async (call) => {
     // A signal such as SIGINT may have arrived just as the lock was acquired.
     giveUp.signal.throwIfAborted();
     const environment = { QUORATE_LOCK: name, QUORATE_TOKEN: `${held.grant.token}`, QUORATE_LEASE: held.lease.id };
-    running = new SupervisedRun(held.grant, { command, args: commandArgs, environment, ttlMs: held.lease.ttlMs });
-    const end = await running.end();
+    running = new SupervisedRun(held.grant, {
+      command,
+      args: commandArgs,
+      environment,
+      ttlMs: held.lease.ttlMs,
+      outageGraceMs,
+    });
+    let end = await running.end();
+    if (outageGraceMs > 0 && end.kind === 'ended' && end.code === 0) {
+      running = undefined;
+      if (stoppedBy !== undefined) giveUp.abort(stoppedBy);
+      if (held.lease.state === 'atRisk') output.note('quoratectl: waiting for the cluster to confirm the lock');
+      await held.grant.whenHeld({ signal: giveUp.signal }).catch(() => giveUp.signal.throwIfAborted());
+      if (held.grant.state === 'lost') end = { kind: 'lost' };
+    }
     // If the release fails, the lock becomes free when its lease expires.
     await held.grant.release({ timeout: RELEASE_MS }).catch(() => undefined);
     return exitCodeOf(end, command, output);
@@ -73,7 +90,12 @@ export const run: Command = async (call) => {
 };
 
 /** Acquires the lock. Returns undefined if another client still holds it when the wait time ends. */
-async function acquired(call: Call, name: string, ttl: number, signal: AbortSignal): Promise<Held | undefined> {
+async function acquired(
+  call: Call,
+  name: string,
+  terms: LeaseGrantOptions,
+  signal: AbortSignal,
+): Promise<Held | undefined> {
   const { opts, rest } = call;
   const waitMs = opts.has('no-wait') ? 0 : (opts.duration('wait') ?? Infinity);
   const giveUpAt = performance.now() + waitMs;
@@ -86,7 +108,7 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
     const isLast = left <= 0;
     let lease: Lease | undefined;
     try {
-      lease = await client.lease.grant({ ttl, signal });
+      lease = await client.lease.grant({ ...terms, signal });
       const options = { lease, lockDelay, metadata, signal };
       const mutex = client.mutex(name);
       const grant = isLast

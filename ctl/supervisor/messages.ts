@@ -9,6 +9,8 @@ export type ToWatchdog =
       /** Variables that are added to the command's inherited environment, and override it. */
       readonly environment: Readonly<Record<string, string>>;
       readonly deadlines: Deadlines;
+      /** The part of all deadlines that follows the lease's TTL. */
+      readonly outageGraceMs?: number;
     }
   /** The lock's lease was renewed, which postpones the times at which the command gets SIGTERM and SIGKILL. */
   | { readonly kind: 'hold'; readonly deadlines: Deadlines }

@@ -19,6 +19,8 @@ export interface SupervisedCommand {
   readonly args: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   readonly ttlMs: number;
+  /** How long the command may run after the TTL, unless the lock is known to be lost. Default: 0. */
+  readonly outageGraceMs?: number;
 }
 
 export type SupervisedEnd =
@@ -120,8 +122,8 @@ export class SupervisedRun {
       return resolve({ kind: 'ended', code: null, signal, at: instant(), wasTerminated: signal === null });
     }
     this.#hasBegun = true;
-    const { command, args, environment } = this.#command;
-    this.#send({ kind: 'start', command, args, environment, deadlines: this.#deadlines });
+    const { command, args, environment, outageGraceMs = 0 } = this.#command;
+    this.#send({ kind: 'start', command, args, environment, deadlines: this.#deadlines, outageGraceMs });
   }
 
   #poll(): void {
@@ -148,7 +150,10 @@ export class SupervisedRun {
   /** Reads the clocks before the remaining TTL, so that a pause of this process can only make the deadlines earlier. */
   #currentDeadlines(): Deadlines {
     const now = instant();
-    return deadlinesOf(now, this.#holding.remainingMs, this.#command.ttlMs);
+    const { remainingMs } = this.#holding;
+    const { ttlMs, outageGraceMs = 0 } = this.#command;
+    // A lock at risk has no remaining TTL, and must not extend the deadlines.
+    return deadlinesOf(now, remainingMs > 0 ? remainingMs + outageGraceMs : 0, ttlMs);
   }
 
   #send(message: ToWatchdog): void {

@@ -17,6 +17,7 @@ const LEFT_BEHIND_MS = 5_000;
 
 class Watchdog {
   #deadlines: Deadlines;
+  readonly #outageGraceMs: number;
   #killAt: Instant | undefined;
   #child: ChildProcess | undefined;
   #wasTerminated = false;
@@ -29,13 +30,14 @@ class Watchdog {
     if (this.#child?.pid !== undefined) signalSession(this.#child.pid, name);
   });
 
-  constructor(deadlines: Deadlines) {
+  constructor(deadlines: Deadlines, outageGraceMs = 0) {
+    this.#outageGraceMs = outageGraceMs;
     this.#deadlines = deadlines;
   }
 
   start({ command, args, environment }: Extract<ToWatchdog, { kind: 'start' }>): void {
     // Do not start the command after its SIGTERM deadline, which passes if the lock holder was paused meanwhile.
-    if (isPast(this.#deadlines.term))
+    if (isPast(later(this.#deadlines.term, -this.#outageGraceMs)))
       return this.#finish({ kind: 'ended', code: null, signal: null, at: instant(), wasTerminated: true });
     const env = { ...process.env, ...environment };
     const notStarted = ({ code = '', message }: NodeJS.ErrnoException): void =>
@@ -84,11 +86,11 @@ class Watchdog {
 
   /**
    * Terminates the command after the parent process, which held the lock, has died. The command has until the SIGKILL
-   * deadline to exit, because the lease protects the lock that long.
+   * deadline to exit, because the lease protects the lock that long. It gets no outage grace.
    */
   orphaned(): void {
     if (this.#child === undefined) process.exit();
-    this.terminate(this.#deadlines.kill);
+    this.terminate(later(this.#deadlines.kill, -this.#outageGraceMs));
   }
 
   terminate(killAt: Instant): void {
@@ -132,7 +134,7 @@ let watchdog: Watchdog | undefined;
 process.on('message', (message: ToWatchdog) => {
   switch (message.kind) {
     case 'start':
-      watchdog = new Watchdog(message.deadlines);
+      watchdog = new Watchdog(message.deadlines, message.outageGraceMs);
       return watchdog.start(message);
     case 'hold':
       return watchdog?.hold(message.deadlines);

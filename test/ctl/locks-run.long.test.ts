@@ -5,7 +5,7 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -67,6 +67,38 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
     } finally {
       waiting.signal('SIGKILL');
       await holding.release();
+      await proxy.stop();
+    }
+  });
+
+  it('lets a command with --outage-grace finish after the TTL, and then reports the loss of its lock', async ({
+    expect,
+  }) => {
+    const proxy = await FaultProxy.start(endpoint);
+    const file = join(folder, 'grace');
+    const script = `echo started; until [ -e ${shellWord(file)} ]; do sleep 0.1; done; echo finished`;
+    const holder = run(
+      proxy.endpoint,
+      'grace',
+      '--ttl',
+      `${TTL_MS}ms`,
+      '--outage-grace',
+      '5m',
+      '--',
+      'sh',
+      '-c',
+      script,
+    );
+    try {
+      await expect.poll(() => holder.output).toContain('started');
+      await proxy.refuse();
+      await client.mutex('grace').run(() => writeFileSync(file, ''));
+      await expect.poll(() => holder.errors).toContain('waiting for the cluster to confirm');
+      await proxy.listen();
+      expect(await holder.ended).toEqual({ code: 123, signal: null });
+      expect(holder.output).toContain('finished');
+    } finally {
+      holder.signal('SIGKILL');
       await proxy.stop();
     }
   });

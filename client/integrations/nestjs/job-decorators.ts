@@ -2,6 +2,7 @@
 import { graceOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
 import { CRON_OPTIONS, type CronOptions } from '../../recipes/cron/spec.js';
@@ -73,6 +74,7 @@ export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDe
   checkOptions(DEFAULT_POLICY, '@LeaderOnly', options, LEADER_ONLY_OPTIONS, rejectAll);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   graceOf(options);
+  outageGraceOf(options);
   keysToRead(options.read);
   return marker({ decorator: '@LeaderOnly', name, options });
 }

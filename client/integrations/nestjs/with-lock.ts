@@ -4,6 +4,7 @@ import { Client } from '../../client.js';
 import { graceOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { RunOptions } from '../../recipes/locks/run-under.js';
 import { checkStopTimeout } from '../../recipes/runtime/stopping.js';
@@ -61,6 +62,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   graceOf(options);
+  outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
   return (target, key, descriptor: PropertyDescriptor) => {

@@ -31,6 +31,7 @@ export interface RunCoordinator {
 
 export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'> & {
   readonly stopTimeout: number | undefined;
+  readonly outageGrace: number | undefined;
 };
 
 type ClaimConditions = Pick<ClaimArgs, 'conditions' | 'after'>;
@@ -201,7 +202,7 @@ export class ClusterCron implements AsyncDisposable {
 
   /** Claims the run at `slot`. Resolves with true once the job may start, or false if it must not run here. */
   #take(slot: number, claim: ClaimConditions): Promise<boolean> {
-    const { startWithin, stopTimeout } = this.#policy;
+    const { startWithin, stopTimeout, outageGrace } = this.#policy;
     const decided = createDeferred<void>();
     this.#decided = decided.promise;
     return new Promise((resolve, reject) => {
@@ -213,6 +214,7 @@ export class ClusterCron implements AsyncDisposable {
         name: this.name,
         policy: { ...this.#policy, retries: 0 },
         stopTimeout,
+        outageGrace,
         attempts: [{ slot, attempt: 1 }],
         slot,
         ...claim,

@@ -6,7 +6,7 @@ import { isQuorateError, QuorateError, textOf } from '../../core/quorate-error.j
 import type { Grant } from '../locks/grant.js';
 import { retryCleanup } from '../runtime/cleanup.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
+import { isLoss, outlastGrace, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
 import type { Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
@@ -30,6 +30,7 @@ export interface RunArgs extends ClaimArgs {
   /** Represents these runs to `client.close`. */
   readonly task: Task;
   readonly stopTimeout: number | undefined;
+  readonly outageGrace: number | undefined;
   /**
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */
@@ -78,7 +79,7 @@ export async function perform(args: RunArgs): Promise<void> {
     }
   };
   await withGrace(deps, signal, (late) =>
-    underSharedLease(deps, { ttl: TTL_MS, signal: late }, (use) => work(use, late)),
+    underSharedLease(deps, { ttl: TTL_MS, outageGrace: args.outageGrace, signal: late }, (use) => work(use, late)),
   );
 }
 
@@ -102,7 +103,8 @@ async function performOne(
   if (typeof grant === 'string') end = { state: grant };
   else {
     try {
-      end = isInTime(attempt) ? await jobEnd(args, attempt, grant) : { state: 'missed' };
+      if (use.lease.isInGrace) await outlastGrace(use.lease, signal);
+      end = isInTime(attempt) ? await jobEnd(args, attempt, grant, use) : { state: 'missed' };
     } catch (error) {
       await grant.leave(deps.timeoutMs).catch(() => undefined);
       throw error;
@@ -126,7 +128,7 @@ async function performOne(
 }
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
-async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<RunEnd> {
+async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant, { lease }: LeaseUse): Promise<RunEnd> {
   const { now, signal } = args;
   const { token } = grant;
   const startedAt = now();
@@ -140,8 +142,10 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
     warn(args, attempt, 'the job failed', error);
     return { ...ended('failed'), error: firstLine(error) };
   }
-  if (grant.state !== 'lost') return ended('succeeded');
-  return { ...ended('failed'), error: 'GRANT_LOST: another instance may have run it meanwhile' };
+  const end = ended('succeeded');
+  if (lease.isInGrace) await outlastGrace(lease, signal);
+  if (grant.state !== 'lost') return end;
+  return { ...end, state: 'failed', error: 'GRANT_LOST: another instance may have run it meanwhile' };
 }
 
 /** Settles like the job, but rejects with GRANT_LOST once a stopped job that has a `stopTimeout` loses its lock. */

@@ -1,4 +1,4 @@
-import type { Caller } from '../../calls/caller.js';
+import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { Grant, GrantState } from '../locks/grant.js';
 import { printAsJson } from '../../lib/printing.js';
 import type { Guard } from '../../wire/txn-wire.js';
@@ -45,6 +45,10 @@ export class CronRun {
   /** Throws GRANT_LOST or LEASE_AT_RISK unless the run still holds its lock. See {@link Grant.assertHeld}. */
   assertHeld(): void {
     this.#grant.assertHeld();
+  }
+  /** Waits while the run's lock is at risk. See {@link Grant.whenHeld}. */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return this.#grant.whenHeld(options);
   }
   toJSON(): object {
     const { scheduledAt, attempt, token, state, remainingMs } = this;

@@ -34,6 +34,7 @@ export interface ScheduleArgs {
   readonly parse: ParseRule;
   readonly job: CronJob;
   readonly stopTimeout: number | undefined;
+  readonly outageGrace: number | undefined;
   /** The record keys of the runs whose job has not returned in this client, including the jobs of closed schedules. */
   readonly executing: Set<string>;
   readonly onClosed: () => void;
@@ -237,7 +238,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
-    const { deps, name, stopTimeout } = this.#args;
+    const { deps, name, stopTimeout, outageGrace } = this.#args;
     const retries = step.kind === 'run' ? step.retries : [];
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
@@ -274,7 +275,19 @@ export class Schedule implements AsyncDisposable {
       const task = { parent: this.#task, isRecorded: true };
       const run = deps.tasks
         .run(task, () =>
-          perform({ ...claim, name, policy: spec, now, isInTime, job, task, stopTimeout, signal, onDecided }),
+          perform({
+            ...claim,
+            name,
+            policy: spec,
+            now,
+            isInTime,
+            job,
+            task,
+            stopTimeout,
+            outageGrace,
+            signal,
+            onDecided,
+          }),
         )
         .catch(onFailed)
         .finally(() => {

@@ -5,6 +5,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
@@ -65,6 +66,7 @@ const CLUSTER_CRON_OPTIONS = {
   startWithin: true,
   keep: true,
   stopTimeout: true,
+  outageGrace: true,
 } as const;
 
 interface Closable {
@@ -171,6 +173,7 @@ export class Schedules {
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
     const { replace = false, stopTimeout } = options;
     checkStopTimeout(stopTimeout);
+    const outageGrace = outageGraceOf(options);
     if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
@@ -178,7 +181,7 @@ export class Schedules {
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
     checkOptions(this.#deps, 'client.cron', options, CRON_OPTIONS);
     if (replace) void this.#open.get(name)?.close({ timeout: Infinity });
-    const args = { deps: this.#deps, name, spec, parse, job, stopTimeout, executing: this.#executing };
+    const args = { deps: this.#deps, name, spec, parse, job, stopTimeout, outageGrace, executing: this.#executing };
     return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));
   }
 
@@ -188,7 +191,11 @@ export class Schedules {
     checkName(name);
     checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
     checkStopTimeout(options.stopTimeout);
-    const policy = { ...specFrom({ ...options, rule: '' }), stopTimeout: options.stopTimeout };
+    const policy = {
+      ...specFrom({ ...options, rule: '' }),
+      stopTimeout: options.stopTimeout,
+      outageGrace: outageGraceOf(options),
+    };
     this.#warn(name, timezoneWarning(policy.timezone));
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));
   }

@@ -4,12 +4,13 @@ import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
 import { checkInteger } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
+import type { OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
 import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';
 
 /** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
-export interface CronOptions {
+export interface CronOptions extends OutageOptions {
   /** The cron expression in `node-cron` syntax: `[second] minute hour day month weekday`. */
   readonly rule: string;
   /** The IANA time zone in which the rule is evaluated, such as `Europe/Berlin` or `UTC`. */
@@ -64,9 +65,10 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   version: true,
   replace: true,
   stopTimeout: true,
+  outageGrace: true,
 };
 
-export type Spec = Required<Omit<CronOptions, 'replace' | 'stopTimeout'>>;
+export type Spec = Required<Omit<CronOptions, 'replace' | 'stopTimeout' | 'outageGrace'>>;
 
 export interface StoredSpec extends Spec, SpecTiming {
   /**

@@ -14,6 +14,7 @@ import {
   rejectUnshared,
   warnOrThrow,
 } from '../../core/option-names.js';
+import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
 import { WHILE_CROWDED } from '../locks/crowded-wait.js';
@@ -30,7 +31,7 @@ import { findLossInJson, jsonOrUndefined } from './once-codec.js';
 import type { OnceResults } from './once-results.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
-export interface OnceOptions<Result, Output = Result> extends CallOptions {
+export interface OnceOptions<Result, Output = Result> extends CallOptions, OutageOptions {
   /** How long the result is kept, in milliseconds. After that, the function can run again. Default: forever. */
   readonly ttl?: number;
   /** How long a runner that died blocks the next caller, in milliseconds. Default: 10,000. */
@@ -49,6 +50,7 @@ export type OnceFunction<Result> = (run: Grant) => Result | Promise<Result>;
 const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
   ttl: true,
   lockTtl: true,
+  outageGrace: true,
   stopTimeout: true,
   value: true,
   codec: true,
@@ -73,6 +75,7 @@ export async function runOnce<Result>(
   const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal, stopTimeout } = options;
   checkSchema('value', schema);
   const ttl = ttlOf(options);
+  const outageGrace = outageGraceOf(options);
   const values = new TypedValues(schema, codec);
   const left = timeLeft(deps.clock, options);
   const read = (limits: CallOptions): Promise<KeyValue | null> =>
@@ -120,6 +123,7 @@ export async function runOnce<Result>(
       ...(signal && { signal }),
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),
+      ...(outageGrace !== undefined && { outageGrace }),
     };
     const call = { keys: mutex.keys, body, options: acquiring, isRecorded: true };
     if (stored === undefined) await runUnder(deps, call, (own) => mutex.acquire(own));

@@ -3,9 +3,9 @@ import { changing } from '../../api/kv.js';
 import { checkBytes, checkKey } from '../../api/requests.js';
 import { cmp, del, Op, put, type PutOptions, type Ownership } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { pauseAfterConflict, type TimeLeft, timeLeft, withTimeout } from '../../calls/waiting.js';
+import { pauseAfterConflict, type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
-import { invalid } from '../../core/numbers.js';
+import { deadlineAfter, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { runCallback } from '../../calls/timeout-errors.js';
@@ -38,6 +38,7 @@ interface Turn {
 export class Transaction {
   readonly #deps: RecipeDeps;
   readonly #left: TimeLeft;
+  readonly #onRequired: (grant: Ownership) => void;
   /** Both maps are indexed by the key's bytes as latin1 text. */
   readonly #reads = new Map<string, Promise<KeyValue | null>>();
   readonly #writes = new Map<string, { readonly op: Op<unknown>; readonly entry: KeyValue | null }>();
@@ -51,9 +52,10 @@ export class Transaction {
   conflict: Buffer | undefined;
 
   /** @internal */
-  constructor(deps: RecipeDeps, left: TimeLeft) {
+  constructor(deps: RecipeDeps, left: TimeLeft, onRequired: (grant: Ownership) => void) {
     this.#deps = deps;
     this.#left = left;
+    this.#onRequired = onRequired;
   }
 
   /** Returns a key's entry, or null if it is absent. An entry that this transaction wrote has revisions and version 0. */
@@ -90,12 +92,14 @@ export class Transaction {
   /**
    * Makes the commit depend on locks, permits, terms, partitions or jobs of this client, like {@link Txn.require}. If one
    * is no longer held, nothing is written, and `transact` rejects with FENCED or GRANT_LOST without another attempt.
+   * With `outageGrace`, the default timeout becomes the TTL plus the grace. Call it before the function's first `await`.
    */
   require(...grants: readonly Ownership[]): void {
     this.#assertOpen();
     for (const grant of grants) {
       if (typeof grant?.assertHeld !== 'function') throw invalid('tx.require takes a held lock', grant);
       this.#required.add(grant);
+      this.#onRequired(grant);
     }
   }
 
@@ -167,7 +171,13 @@ export async function transact<Result>(
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const { signal, timeout = deps.timeoutMs } = options;
-  const left = timeLeft(deps.clock, { signal, timeout }, 1);
+  const deadlineAt = deadlineAfter(deps.clock.now(), timeout);
+  let extensionMs = 0;
+  const left: TimeLeft = () => ({ timeout: Math.max(1, deadlineAt + extensionMs - deps.clock.now()), signal });
+  const onRequired = ({ guards }: Ownership): void => {
+    if (options.timeout !== undefined) return;
+    for (const { waitMs = 0 } of guards) extensionMs = Math.max(extensionMs, waitMs - timeout);
+  };
   const waiting = waitingKeys.get(deps.kv) ?? new Set();
   waitingKeys.set(deps.kv, waiting);
   const attempt = async (transaction: Transaction, turn?: Turn): Promise<{ readonly result: Result } | undefined> => {
@@ -206,7 +216,7 @@ export async function transact<Result>(
   let turn: Turn | undefined;
   try {
     for (let attempts = 1; ; attempts += 1) {
-      const transaction = new Transaction(deps, left);
+      const transaction = new Transaction(deps, left, onRequired);
       const committed = await attempt(transaction, turn);
       if (committed !== undefined) return committed.result;
       const timer = turn && deps.clock.setTimer(turn.pass, Math.max(0, turn.retriesUntil - deps.clock.now()));

@@ -8,6 +8,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
 import { checkInteger, invalid } from '../../core/numbers.js';
 import { checkOptions, rejectAll } from '../../core/option-names.js';
+import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -25,6 +26,7 @@ import {
 } from '../runtime/worker.js';
 import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
+import { outlastGrace } from '../runtime/under-lease.js';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {
@@ -43,7 +45,7 @@ export interface FeedConsumeOptions extends WorkerOptions {
 }
 
 /** The lock of a feed's active consumer. Its `signal` aborts if the lock is lost. */
-export type FeedLock = Pick<Grant, 'token' | 'signal' | 'assertHeld'>;
+export type FeedLock = Pick<Grant, 'token' | 'signal' | 'assertHeld'> & Partial<Pick<Grant, 'whenHeld'>>;
 
 /** A feed's name in a sink, and its consumer's lock. The fencing helpers take it as their claim. */
 export interface FeedClaim {
@@ -113,6 +115,9 @@ interface Restarts {
 
 /** Carries an error of a feed's function or sink past `runWorker`, which could take it for the loss of its lease. */
 class FunctionFailure extends Error {}
+
+/** An outage has failed the function or sink. The consumer keeps its lock, and resumes at the stored cursor. */
+class Interruption extends Error {}
 
 /** Delivers every change under a prefix to one consumer at a time, and resumes where the last consumer stopped. */
 export class Feed {
@@ -202,11 +207,18 @@ class FeedConsumer {
   async run(): Promise<void> {
     const { deps, signal } = this.#worker;
     const range = { prefix: this.#feed.prefix };
-    this.#cursor = await this.#load();
-    if (this.#cursor > 0) await this.#read(deps.watch(range, { from: revision(this.#cursor + 1), signal }), false);
-    if (signal.aborted) return;
-    await this.#deliver({ kind: 'resync', revision: revision(this.#cursor) });
-    await this.#read(deps.watch(range, { initial: true, signal }), true);
+    for (;;) {
+      try {
+        this.#cursor = await this.#load();
+        if (this.#cursor > 0) await this.#read(deps.watch(range, { from: revision(this.#cursor + 1), signal }), false);
+        if (signal.aborted) return;
+        await this.#deliver({ kind: 'resync', revision: revision(this.#cursor) });
+        return await this.#read(deps.watch(range, { initial: true, signal }), true);
+      } catch (error) {
+        if (!(error instanceof Interruption) || signal.aborted) throw error;
+        this.#worker.warn('the consumer resumes at its cursor after an outage', error.cause);
+      }
+    }
   }
 
   async #load(): Promise<number> {
@@ -223,6 +235,7 @@ class FeedConsumer {
     }
     const sink = this.#destination;
     if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
+    while (this.#worker.lease.isInGrace) await this.#outlastGrace();
     this.#worker.signal.throwIfAborted();
     const cursor = await this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
     if (stored.pending !== undefined && cursor >= stored.pending) {
@@ -310,8 +323,9 @@ class FeedConsumer {
     };
     const owner = { grant, commit, signal: grant.signal, stopSignal: this.#worker.signal };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
+    while (this.#worker.lease.isInGrace) await this.#outlastGrace();
     this.#worker.signal.throwIfAborted();
-    grant.assertHeld();
+    assertNotLost(grant);
     if (isSink) await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
     else if (given !== undefined) await this.#call(async () => destination(given));
     if (cursor > 0) this.#restarts.count = 0;
@@ -326,11 +340,19 @@ class FeedConsumer {
     if (batch.kind === 'synced') traceWork('feed.snapshots', name, 1);
   }
 
+  async #outlastGrace(): Promise<void> {
+    const { lease, signal } = this.#worker;
+    await outlastGrace(lease, signal);
+    signal.throwIfAborted();
+  }
+
   /** Calls the function or the sink. Its errors end `consume`, except for those that restart the consumer. */
   async #call<Result>(call: () => Promise<Result>): Promise<Result> {
     try {
       return await this.#worker.call(call, { isRecorded: true });
     } catch (error) {
+      if (this.#worker.isOutage(error)) throw new Interruption('the cluster is unreachable', { cause: error });
+      if (this.#worker.lease.isInGrace) await outlastGrace(this.#worker.lease, this.#worker.signal);
       // An error after the loss of the lock was most likely caused by that loss.
       if (this.#grant.state === 'lost')
         reportLateError(this.#worker.deps.logger, 'a feed consumer that has lost its lock', error);

@@ -83,9 +83,9 @@ export class Attempt<Value> {
     this.#job = job;
     deps.worker.deps.tokenMonitor.assigned(kv.modRevision);
     this.assignment = new Assignment(kv.key, kv.modRevision, deps.worker, () => {
- this.leavesSlotClosed = true;
- this.onJobGone();
-});
+      this.leavesSlotClosed = true;
+      this.onJobGone();
+    });
   }
 
   async run(): Promise<void> {

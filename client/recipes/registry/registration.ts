@@ -11,6 +11,7 @@ import { describeTimeouts } from '../../calls/timeout-errors.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
+import type { OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { reportCaught } from '../../lib/callback-observer.js';
@@ -20,7 +21,7 @@ import { type DnsRecord, dnsRecordOf, dnsWrites, followDns, type KeyCopies, type
 import { checkFunction } from '../runtime/arguments.js';
 
 /** Options of {@link Registry.register}. `timeout` (default: none) and `signal` apply to the first registration. */
-export interface RegisterOptions extends CallOptions, DisconnectOptions {
+export interface RegisterOptions extends CallOptions, DisconnectOptions, OutageOptions {
   /** Identifies the instance. A new registration with the same ID replaces the older one. Default: a random ID. */
   readonly id?: string;
   /** Where clients reach the instance. For gRPC and DNS it must be `HOST:PORT`. */
@@ -48,6 +49,7 @@ const OPTIONS: NamesOf<RegisterOptions> = {
   checkInterval: true,
   ttl: true,
   releaseOnDisconnect: true,
+  outageGrace: true,
   dns: true,
   ...CALL_OPTIONS,
 };
@@ -144,13 +146,14 @@ export class Registration implements AsyncDisposable {
 
   /** @internal Waits for the first check and the first write. */
   async start(): Promise<this> {
-    const { ttl, releaseOnDisconnect, timeout, signal, check } = this.#options;
+    const { ttl, releaseOnDisconnect, outageGrace, timeout, signal, check } = this.#options;
     const checked = createDeferred<void>();
     const spec = {
       name: this.#name,
       signal: this.signal,
       takesOverKeys: true,
       releaseOnDisconnect,
+      outageGrace,
       ...(ttl !== undefined && { ttl }),
     };
     this.#running = runWorker(this.#deps, spec, async (worker) => {

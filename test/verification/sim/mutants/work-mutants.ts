@@ -93,7 +93,9 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'feed committed before its batch',
     focus: FEED_WITHOUT_SINK,
     hazard: 'A consumer that dies during a batch loses its events.',
-    replacements: [{ file: FEED, find: '    grant.assertHeld();\n    if (', replace: '    await commit();\n    if (' }],
+    replacements: [
+      { file: FEED, find: '    assertNotLost(grant);\n    if (', replace: '    await commit();\n    if (' },
+    ],
   },
   {
     name: "feed ignores the sink's cursor",
