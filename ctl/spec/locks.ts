@@ -10,6 +10,7 @@ ${SIGNAL_DETAILS}
 
 If the lock is lost or cannot be renewed, every process in the command's session gets TERM, and then
 KILL before another client can acquire the lock. This also holds if quoratectl is stopped or killed.
+With --outage-grace, the command may instead run beside the next holder for that long.
 
 Limits: the command may run briefly after the machine resumes from a suspend or VM pause, a daemon
 that leaves the session is not terminated, and \`locks force\` passes the lock on immediately. A

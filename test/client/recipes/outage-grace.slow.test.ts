@@ -192,7 +192,7 @@ describe.each(Object.entries(recipes))('%s with outageGrace', (_, recipe) => {
     it('runs again only after the outage if assertHeld has failed it', async () => {
       const { cluster, operator, calls, errors, handle, finish, endOutage } = await beginOutage(recipe);
       await cluster.advance(20_000);
-      finish.reject(await outcomeOf(() => handle.assertHeld()));
+      finish.reject((await outcomeOf(() => handle.assertHeld())) as Error);
       await cluster.advance(20_000);
       expect(calls).toHaveLength(1);
       await endOutage();
