@@ -170,14 +170,7 @@ export async function transact<Result>(
     rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
-  const { signal, timeout = deps.timeoutMs } = options;
-  const deadlineAt = deadlineAfter(deps.clock.now(), timeout);
-  let extensionMs = 0;
-  const left: TimeLeft = () => ({ timeout: Math.max(1, deadlineAt + extensionMs - deps.clock.now()), signal });
-  const onRequired = ({ guards }: Ownership): void => {
-    if (options.timeout !== undefined) return;
-    for (const { waitMs = 0 } of guards) extensionMs = Math.max(extensionMs, waitMs - timeout);
-  };
+  const { left, onRequired } = startDeadline(deps, options);
   const waiting = waitingKeys.get(deps.kv) ?? new Set();
   waitingKeys.set(deps.kv, waiting);
   const attempt = async (transaction: Transaction, turn?: Turn): Promise<{ readonly result: Result } | undefined> => {
@@ -228,6 +221,22 @@ export async function transact<Result>(
   } finally {
     turn?.pass();
   }
+}
+
+/** Starts the timeout of a call. A required lock with `outageGrace` extends the default timeout. */
+function startDeadline(
+  deps: RecipeDeps,
+  options: CallOptions,
+): { readonly left: TimeLeft; readonly onRequired: (grant: Ownership) => void } {
+  const { signal, timeout = deps.timeoutMs } = options;
+  const deadlineAt = deadlineAfter(deps.clock.now(), timeout);
+  let extensionMs = 0;
+  const left: TimeLeft = () => ({ timeout: Math.max(1, deadlineAt + extensionMs - deps.clock.now()), signal });
+  const onRequired = ({ guards }: Ownership): void => {
+    if (options.timeout !== undefined) return;
+    for (const { waitMs = 0 } of guards) extensionMs = Math.max(extensionMs, waitMs - timeout);
+  };
+  return { left, onRequired };
 }
 
 function probe(key: Buffer): Op<RangeResult> {

@@ -142,8 +142,10 @@ const outcomeOf = async (call: () => unknown): Promise<unknown> => {
   }
 };
 
-describe.each(Object.entries(recipes))('%s with outageGrace', (_, recipe) => {
-  const { isRecorded, take, retries } = recipe;
+const rows = Object.entries(recipes);
+
+describe.each(rows)('%s with outageGrace', (_, recipe) => {
+  const { isRecorded } = recipe;
 
   it('is at risk during an outage, and held afterwards', async () => {
     const { cluster, calls, handle, finish, endOutage } = await beginOutage(recipe);
@@ -187,35 +189,40 @@ describe.each(Object.entries(recipes))('%s with outageGrace', (_, recipe) => {
     finish.resolve();
     await expect(cluster.advanceUntil(client.close(), { timeLimit: 40_000 })).resolves.toBeUndefined();
   });
-
-  if (retries)
-    it('runs again only after the outage if assertHeld has failed it', async () => {
-      const { cluster, operator, calls, errors, handle, finish, endOutage } = await beginOutage(recipe);
-      await cluster.advance(20_000);
-      finish.reject((await outcomeOf(() => handle.assertHeld())) as Error);
-      await cluster.advance(20_000);
-      expect(calls).toHaveLength(1);
-      await endOutage();
-      expect([calls.length, errors]).toEqual([2, []]);
-      expect(String(cluster.timeline)).not.toMatch(/" starts again/);
-      if (isRecorded) expect(await cluster.advanceUntil(isRecorded(operator))).toBe(true);
-    });
-
-  if (take)
-    it('is lost if an operator takes it before the client returns', async () => {
-      const { cluster, operator, errors, handle, finish } = await beginOutage(recipe);
-      await cluster.advance(15_000);
-      const held = outcomeOf(() => handle.whenHeld?.());
-      cluster.isolate('client');
-      cluster.restart('m1');
-      await cluster.advanceUntil(take(operator));
-      cluster.heal();
-      await cluster.advance(20_000);
-      expect(await held).toMatchObject({ code: 'GRANT_LOST', detail: expect.stringContaining('released') });
-      expect([handle.signal.aborted, errors]).toEqual([true, []]);
-      finish.resolve();
-    });
 });
+
+it.each(rows.filter(([, { retries }]) => retries))(
+  '%s runs again only after the outage if assertHeld has failed it',
+  async (_, recipe) => {
+    const { isRecorded } = recipe;
+    const { cluster, operator, calls, errors, handle, finish, endOutage } = await beginOutage(recipe);
+    await cluster.advance(20_000);
+    finish.reject((await outcomeOf(() => handle.assertHeld())) as Error);
+    await cluster.advance(20_000);
+    expect(calls).toHaveLength(1);
+    await endOutage();
+    expect([calls.length, errors]).toEqual([2, []]);
+    expect(String(cluster.timeline)).not.toMatch(/" starts again/);
+    if (isRecorded) expect(await cluster.advanceUntil(isRecorded(operator))).toBe(true);
+  },
+);
+
+it.each(rows.flatMap(([name, recipe]) => (recipe.take ? [[name, recipe, recipe.take] as const] : [])))(
+  '%s is lost if an operator takes it before the client returns',
+  async (_, recipe, take) => {
+    const { cluster, operator, errors, handle, finish } = await beginOutage(recipe);
+    await cluster.advance(15_000);
+    const held = outcomeOf(() => handle.whenHeld?.());
+    cluster.isolate('client');
+    cluster.restart('m1');
+    await cluster.advanceUntil(take(operator));
+    cluster.heal();
+    await cluster.advance(20_000);
+    expect(await held).toMatchObject({ code: 'GRANT_LOST', detail: expect.stringContaining('released') });
+    expect([handle.signal.aborted, errors]).toEqual([true, []]);
+    finish.resolve();
+  },
+);
 
 it('a registration with outageGrace keeps its key and lease through an outage', async () => {
   const cluster = await testCluster({ members: 1 });
