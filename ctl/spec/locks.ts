@@ -10,6 +10,7 @@ ${SIGNAL_DETAILS}
 
 If the lock is lost or cannot be renewed, every process in the command's session gets TERM, and then
 KILL before another client can acquire the lock. This also holds if quoratectl is stopped or killed.
+With --outage-grace, the command may instead run beside the next holder for that long.
 
 Limits: the command may run briefly after the machine resumes from a suspend or VM pause, a daemon
 that leaves the session is not terminated, and \`locks force\` passes the lock on immediately. A
@@ -60,6 +61,7 @@ etcd's own API are found as well.`,
       },
       { name: 'ttl', value: 'TIME', summary: 'TTL of the lease that holds the lock; default 15s' },
       { name: 'lock-delay', value: 'TIME', summary: 'keep the lock unavailable for this long after it is lost' },
+      { name: 'outage-grace', value: 'TIME', summary: 'let a fenced command run this long past the TTL in an outage' },
       hangupOption,
     ],
     takesSignals: true,
