@@ -17,6 +17,8 @@ import type { Services } from './start-services.js';
 
 /** Time that requests in flight get to finish during a shutdown, which may take 5 s after `moveClients`. */
 const CLIENT_GRACE_MS = 1_500;
+/** The background tasks save only caches, so a hung write must not block the shutdown. */
+const CACHE_SAVE_MS_MAX = 1_500;
 
 export function supervise(
   { node, clients, removed, tasks, tasksEnded, scaleDown, gate, missing, guard, health, ...urls }: Services,
@@ -31,8 +33,9 @@ export function supervise(
   let faultRecorded: Promise<void> | undefined;
   const stop = async (graceMs: number): Promise<void> => {
     for (const task of [guard, missing, ...tasks, scrubber, health, gate]) task?.stop();
+    const saved = waitAtMost(systemClock, CACHE_SAVE_MS_MAX, tasksEnded());
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
-    const drained = Promise.all([bounded(clock, node.handOver(), graceMs), clients.stop(graceMs), tasksEnded()]);
+    const drained = Promise.all([bounded(clock, node.handOver(), graceMs), clients.stop(graceMs), saved]);
     await Promise.all([drained, guard.ended(), recordIfRemoved(removed, drained, identityFile, logger)]);
     try {
       await faultRecorded; // Stopping the node unlocks the data directory, and can reveal a fault itself.
