@@ -30,6 +30,9 @@ const PUBLISH_RETRY_MS = 500;
 /** How long a backup waits for a quorum on a member that has long had no leader. */
 const QUORUM_WAIT_MS_MIN = 500;
 
+/** Each new client requests the status. Beyond this rate, requests share the last size of the data directory. */
+const LISTINGS_PER_SECOND_MAX = 5;
+
 export class AdminMember implements Admin {
   readonly #node: RaftNode;
   readonly #store: MemberStore;
@@ -38,6 +41,7 @@ export class AdminMember implements Admin {
   readonly #removed: Promise<void>;
   #defragmenting: Promise<void> | undefined;
   #hashing = 0;
+  #listings: { readonly since: number; readonly count: number; readonly bytes: Promise<number> } | undefined;
 
   /**
    * `removed` resolves when peers report that this member was removed from the cluster. That report is needed because
@@ -118,10 +122,19 @@ export class AdminMember implements Admin {
   async status(): Promise<MemberStatus> {
     const { leader, commitIndex, appliedIndex } = this.#node.status();
     const deadline = this.#requests.deadline(undefined);
-    const allocatedBytes = await this.#requests.within(deadline, 'TIMEOUT', this.#store.allocatedBytes());
+    const allocatedBytes = await this.#requests.within(deadline, 'TIMEOUT', this.#allocatedBytes());
     const { bytes: liveBytes, level: featureLevel } = this.#node.machine;
     const role = { leader, isLearner: isLearner(this.#node.core.conf, this.#node.id) };
     return { ...this.#alarms(), ...role, commitIndex, appliedIndex, allocatedBytes, liveBytes, featureLevel };
+  }
+
+  #allocatedBytes(): Promise<number> {
+    const now = this.#clock.now();
+    const recent = this.#listings !== undefined && now - this.#listings.since < 1_000 ? this.#listings : undefined;
+    if (recent?.count === LISTINGS_PER_SECOND_MAX) return recent.bytes;
+    const { since = now, count = 0 } = recent ?? {};
+    this.#listings = { since, count: count + 1, bytes: this.#store.allocatedBytes() };
+    return this.#listings.bytes;
   }
 
   async hashKv(revision: number, options?: RequestOptions): Promise<HashReply> {
@@ -164,6 +177,7 @@ export class AdminMember implements Admin {
   defragment(): Promise<void> {
     this.#defragmenting ??= this.#store.reclaim().finally(() => {
       this.#defragmenting = undefined;
+      this.#listings = undefined;
     });
     return this.#defragmenting;
   }
