@@ -60,6 +60,8 @@ const extensions = [
   'message etcdserverpb.AuthUserChangePasswordResponse 1000 no_password bool in _no_password',
   'message etcdserverpb.WatchResponse 1000 cancel_detail string in _cancel_detail',
   'message etcdserverpb.LeaseRevokeRequest 1000 forced bool in _forced',
+  'message etcdserverpb.LeaseGrantRequest 1000 outage_grace_ms uint32 in _outage_grace_ms',
+  'message etcdserverpb.LeaseGrantResponse 1000 outage_grace_ms uint32 in _outage_grace_ms',
   'message etcdserverpb.LeaseKeepAliveRequest 1000 binding etcdserverpb.LeaseBinding in _binding',
   'message etcdserverpb.LeaseKeepAliveResponse 1000 binding_epoch string in _binding_epoch',
   'message etcdserverpb.LeaseBinding 1 grace_ms uint32',
