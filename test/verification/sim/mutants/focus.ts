@@ -1,5 +1,6 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
+import { drawOutages, OUTAGE_SEEDS, type OutageScenario } from '../plan/draw-outages.js';
 import { drawRestore, RESTORE_SEEDS, type RestoreScenario } from '../plan/draw-restore.js';
 import { CROWD_SEEDS, type CrowdScenario, drawCrowd } from '../plan/draw-crowd.js';
 import { drawFleet, FLEET_SEEDS, type FleetScenario } from '../plan/draw-fleet.js';
@@ -97,6 +98,10 @@ export function crowdWith(wanted: Partial<CrowdScenario>): Focus {
 
 export function restoreWith(wanted: Partial<RestoreScenario>): Focus {
   return drillWith(drawRestore, wanted, RESTORE_SEEDS.from);
+}
+
+export function outageWith(wanted: Partial<OutageScenario>): Focus {
+  return drillWith(drawOutages, wanted, OUTAGE_SEEDS.from);
 }
 
 export function fleetWith(wanted: Partial<FleetScenario>): Focus {

@@ -4,6 +4,7 @@ import { isRestoreSeed } from './draw-restore.js';
 import { isCrowdSeed } from './draw-crowd.js';
 import { isFleetSeed } from './draw-fleet.js';
 import { isLockDrillSeed } from './draw-lock-drill.js';
+import { isOutageSeed } from './draw-outages.js';
 import { isOverloadSeed } from './draw-overload.js';
 import type { Plan } from './plan-types.js';
 
@@ -51,7 +52,7 @@ export function isFailoverSeed(seed: number): boolean {
 
 /** A drill injects its own faults into a cluster with default settings. */
 export function isDrillSeed(seed: number): boolean {
-  return [isFailoverSeed, isLockDrillSeed, isOverloadSeed, isFleetSeed, isCrowdSeed, isRestoreSeed].some((isOwn) =>
+  return [isFailoverSeed, isLockDrillSeed, isOverloadSeed, isFleetSeed, isCrowdSeed, isRestoreSeed, isOutageSeed].some((isOwn) =>
     isOwn(seed),
   );
 }
@@ -84,7 +85,8 @@ export function withDrill(plan: Plan): Plan {
     recipeClients: 3,
     faultyMs: 0,
     faults: {},
-    heartbeatMs: 100,
+    // An outage drill is mostly idle, so heartbeats take most of its CPU time.
+    heartbeatMs: isOutageSeed(plan.seed) ? 250 : 100,
     electionMs: 1_000,
     applyPageEntriesMax: 64,
     appendBytesMax: 64 * 1024,

@@ -10,6 +10,7 @@ import { FLEET_SEEDS } from './draw-fleet.js';
 import { FULL_STORE_SEEDS } from './draw-full-store.js';
 import { LOCK_DRILL_SEEDS, TAKEOVER_SEEDS_FROM } from './draw-lock-drill.js';
 import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.js';
+import { OUTAGE_SEEDS } from './draw-outages.js';
 import { OVERLOAD_SEEDS } from './draw-overload.js';
 import { USERS_FROM_SEED } from './draw-plan.js';
 import { QUOTA_FROM_SEED } from './draw-quota.js';
@@ -52,12 +53,13 @@ export const PROFILES: readonly Profile[] = [
   { name: 'full-store', ...FULL_STORE_SEEDS, share: 8 },
   { name: 'failover', from: FAILOVER_SEEDS.from, to: TWO_SLOW_LEADERS_SEEDS_FROM, share: 4 },
   { name: 'slow-leaders', from: TWO_SLOW_LEADERS_SEEDS_FROM, to: FAILOVER_SEEDS.to, share: 1 },
-  { name: 'lock-steps', from: LOCK_DRILL_SEEDS.from, to: TAKEOVER_SEEDS_FROM, share: 8 },
+  { name: 'lock-steps', from: LOCK_DRILL_SEEDS.from, to: TAKEOVER_SEEDS_FROM, share: 6 },
   { name: 'lock-takeovers', from: TAKEOVER_SEEDS_FROM, to: LOCK_DRILL_SEEDS.to, share: 4 },
   { name: 'overload', ...OVERLOAD_SEEDS, share: 4 },
   { name: 'fleet', ...FLEET_SEEDS, share: 3 },
   { name: 'crowd', ...CROWD_SEEDS, share: 2 },
   { name: 'restore', ...RESTORE_SEEDS, share: 1 },
+  { name: 'outages', ...OUTAGE_SEEDS, share: 2 },
 ];
 
 /** Yields `count` seeds. The profiles take turns, and each yields consecutive seeds from its `offset`. */

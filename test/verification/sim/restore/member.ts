@@ -36,7 +36,7 @@ class Volume extends VirtualDisk {
 }
 
 export class RestoredMember {
-  running: { readonly node: RaftNode; readonly kv: KvMember } | undefined;
+  running: { readonly node: RaftNode; readonly kv: KvMember; readonly clock: SimProcess } | undefined;
   readonly #deps: MemberDeps;
   readonly #identityFile = new MemoryIdentityFile();
   #volume: Volume;
@@ -99,6 +99,6 @@ export class RestoredMember {
     });
     void node.fatal.then((fatal) => onFatal(this, fatal));
     await node.start();
-    this.running = { node, kv: new KvMember(node, store, clock, CLUSTER_ID) };
+    this.running = { node, clock, kv: new KvMember(node, store, clock, CLUSTER_ID) };
   }
 }

@@ -7,9 +7,11 @@ import { FailoverDrill } from '../failover/drill.js';
 import { CrowdDrill } from '../crowd/drill.js';
 import { FleetDrill } from '../fleet/drill.js';
 import { LockDrill } from '../locks/drill.js';
+import { OutageDrill } from '../outages/drill.js';
 import { OverloadDrill } from '../overload/drill.js';
 import { RestoreDrill } from '../restore/drill.js';
 import { isRestoreSeed } from '../plan/draw-restore.js';
+import { isOutageSeed } from '../plan/draw-outages.js';
 import { isOverloadSeed } from '../plan/draw-overload.js';
 import { isLockDrillSeed } from '../plan/draw-lock-drill.js';
 import { isFailoverSeed } from '../plan/draw-failover.js';
@@ -45,8 +47,8 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   // Load the cron parser up front: a dynamic import takes real time, which virtual time does not wait for.
   if (plan.cronClients > 0) await loadParser();
   const world = new World(plan, options);
-  if (isRestoreSeed(plan.seed)) {
-    const drill = new RestoreDrill(world);
+  if (isRestoreSeed(plan.seed) || isOutageSeed(plan.seed)) {
+    const drill = isOutageSeed(plan.seed) ? new OutageDrill(world) : new RestoreDrill(world);
     await runToEnd(world, () => drill.run());
     return resultOf(world, drill);
   }

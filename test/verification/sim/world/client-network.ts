@@ -90,7 +90,7 @@ export class ClientNetwork implements SdkDeps {
   }
 
   /** The running clients, for a drill that injects its own faults. */
-  get all(): readonly Pick<Client, 'process' | 'slowMs' | 'streams'>[] {
+  get all(): readonly Pick<Client, 'process' | 'slowMs' | 'streams' | 'cutOff'>[] {
     return [...this.#clients];
   }
 
