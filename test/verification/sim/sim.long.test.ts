@@ -16,6 +16,7 @@ import {
   TAKEOVER_CYCLE,
   TAKEOVER_SEEDS_FROM,
 } from './plan/draw-lock-drill.js';
+import { OUTAGE_SEEDS } from './plan/draw-outages.js';
 import { CROWD_SEEDS } from './plan/draw-crowd.js';
 import { FLEET_SEEDS } from './plan/draw-fleet.js';
 import { OVERLOAD_SEEDS } from './plan/draw-overload.js';
@@ -54,6 +55,7 @@ const LOCK_RUNS = [
 ];
 /** Every operation once, with all three loads among them. */
 const OVERLOAD_RUNS = Array.from({ length: 8 }, (_, index) => OVERLOAD_SEEDS.from + 9 * index);
+const OUTAGE_RUNS = Array.from({ length: 25 }, (_, index) => OUTAGE_SEEDS.from + index);
 const CROWD_RUNS = Array.from({ length: 20 }, (_, index) => CROWD_SEEDS.from + index);
 const FLEET_RUNS = Array.from({ length: 16 }, (_, index) => FLEET_SEEDS.from + index);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
@@ -138,6 +140,7 @@ async function runSeeds(): Promise<void> {
         ...OVERLOAD_RUNS,
         ...FLEET_RUNS,
         ...CROWD_RUNS,
+        ...OUTAGE_RUNS,
       ]),
     ].map(drawPlan),
     workers: 1,
@@ -214,6 +217,13 @@ describe('the simulated cluster', () => {
 
   it('keeps a popular lock safe and busy while its waiters withdraw', () => {
     expect(failuresOf(CROWD_RUNS)).toBe('');
+  });
+
+  it('keeps locks with outageGrace through outages, and replaces their dead holders', () => {
+    expect(failuresOf(OUTAGE_RUNS)).toBe('');
+    const counted = OUTAGE_RUNS.flatMap((seed) => Object.keys(resultOf(seed).counts));
+    for (const name of ['outage locks kept beyond their TTL', 'outage holders replaced', 'outage steals'])
+      expect(counted).toContain(name);
   });
 
   it('reconnects a fleet through a limited handshake rate, and keeps its locks', () => {

@@ -14,6 +14,7 @@ import { LOCK_MUTANTS } from './lock-mutants.js';
 import { MEMBERSHIP_MUTANTS } from './membership-mutants.js';
 import type { FocusedMutant, Mutant } from './mutant.js';
 import { NODE_MUTANTS } from './node-mutants.js';
+import { OUTAGE_MUTANTS } from './outage-mutants.js';
 import { RESTORE_MUTANTS } from './restore-mutants.js';
 import { OVERLOAD_MUTANTS } from './overload-mutants.js';
 import { PROGRESS_MUTANTS } from './progress-mutants.js';
@@ -42,6 +43,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...HEALTH_MUTANTS,
   ...OVERLOAD_MUTANTS,
   ...RESTORE_MUTANTS,
+  ...OUTAGE_MUTANTS,
   ...focused(LEVEL_MUTANTS, FOCUS.RELEASES),
   ...focused(MEMBERSHIP_MUTANTS, FOCUS.DISK_LOSS),
   ...focused(WATCH_MUTANTS, FOCUS.WATCHES),

@@ -103,8 +103,7 @@ export class Application implements Holder {
     } catch (error) {
       world.trace.note(() => `the call of ${this.name} for ${name} fails: ${String(error)}`);
       const isRemoved = error instanceof Error && error.name === 'AbortError';
-      const isSuspended = !hasGrace && scenario.fault === 'suspended' && isQuorateError(error, 'LEASE_AT_RISK');
-      if (!isRemoved && !isSuspended && !isQuorateError(error, 'GRANT_LOST')) throw error;
+      if (!isRemoved && !isQuorateError(error, 'GRANT_LOST')) throw error;
     }
   }
 

@@ -86,6 +86,7 @@ export class OutageCluster {
     const endpoint = new SessionEndpoint({
       ...createMemberServices(deps),
       kv,
+      clients: node.clients,
       process: clock,
       beforeResponse: nothing,
       streams: { renewing: () => nothing, electionMs, random },

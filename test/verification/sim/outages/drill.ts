@@ -37,7 +37,7 @@ export class OutageDrill {
     this.#scenario = drawOutages(world.plan.seed);
     this.#random = streamOf(world.plan.seed, 'outage steps');
     this.#cluster = new OutageCluster(world);
-    this.#holds = new Holds(this.#scenario.ttl, () => world.time.nowMs, this.#report);
+    this.#holds = new Holds(this.#scenario, () => world.time.nowMs, this.#report);
   }
 
   get counts(): Readonly<Record<string, number>> {
@@ -59,15 +59,17 @@ export class OutageDrill {
     if (returnsEarly) {
       const lapseMs = hasSteal ? faultAtMs + ttl - world.time.nowMs : 0;
       await world.sleep(Math.max(lapseMs, between(this.#random, 0, pick(this.#random, [100, ttl]))));
-    } else await this.#expectHolders(backAtMs + ttl + HANDOVER_MS, victim);
+    } else if (outage !== 'restore') await this.#expectHolders(backAtMs + ttl + HANDOVER_MS, victim);
     world.trace.line('all faults have ended');
     victim?.heal();
     await world.sleep(ttl + HANDOVER_MS);
-    await this.#expectHolders(world.time.nowMs + ttl);
     for (const hold of before) {
       if (hold.holder === victim || hold.untilMs < Infinity || stolen.includes(hold.name)) continue;
       if (outage === 'none' || (hold.hasGrace && outageMs + HANDOVER_MS < outageGrace)) this.#expectKept(hold);
     }
+    // Released locks return with the disks, and last as long as their leases, so the applications must restart.
+    if (outage === 'restore') await this.#restartApplications(victim);
+    await this.#expectHolders(world.time.nowMs + ttl + HANDOVER_MS);
   }
 
   readonly #report = (check: string, message: string): void =>
@@ -76,13 +78,12 @@ export class OutageDrill {
   async #start(): Promise<void> {
     const world = this.#world;
     const { ttl, isSecondOutage } = this.#scenario;
-    const deps = { world, clients: this.#cluster.clients, holds: this.#holds, scenario: this.#scenario };
     await this.#cluster.start();
     await this.#awaitReturn();
-    while (this.#healthy.length < APPLICATIONS) this.#healthy.push(await Application.start(deps));
+    while (this.#healthy.length < APPLICATIONS) this.#healthy.push(await this.#connect());
     for (const name of NAMES)
       for (const application of shuffled(this.#random, this.#healthy)) {
-        void application.contend(name, chance(this.#random, GRACE_SHARE), name === BUSY ? BUSY_HOLD_MS : Infinity);
+        void application.contend(name, this.#drawGrace(), name === BUSY ? BUSY_HOLD_MS : Infinity);
         await world.sleep(POLL_MS);
       }
     if (isSecondOutage) {
@@ -92,6 +93,22 @@ export class OutageDrill {
     }
     await this.#expectHolders(world.time.nowMs + ttl);
     await world.sleep(between(this.#random, 0, ttl / 2));
+  }
+
+  #connect(): Promise<Application> {
+    const { clients } = this.#cluster;
+    return Application.start({ world: this.#world, clients, holds: this.#holds, scenario: this.#scenario });
+  }
+
+  /** Without the option, a holder that wakes from a suspend relies on its next renewal, and can miss a steal. */
+  #drawGrace(): boolean {
+    return this.#scenario.fault === 'suspended' || chance(this.#random, GRACE_SHARE);
+  }
+
+  async #restartApplications(victim: Application | undefined): Promise<void> {
+    for (const application of [...this.#healthy, victim]) application?.inject('killed');
+    const successor = await this.#connect();
+    for (const name of NAMES) void successor.contend(name, this.#drawGrace());
   }
 
   /** Copies the disks, and lets some locks change their holders afterward. Returns the function that restores them. */
@@ -132,7 +149,10 @@ export class OutageDrill {
   async #awaitReturn(): Promise<void> {
     const isBack = (): boolean => this.#cluster.leader !== undefined && this.#healthy.every((one) => one.isConnected);
     if (!(await this.#world.until(isBack, RETURN_MS_MAX, POLL_MS)))
-      this.#world.report('liveness', `the clients are not connected to a cluster with a leader after ${RETURN_MS_MAX} ms`);
+      this.#world.report(
+        'liveness',
+        `the clients are not connected to a cluster with a leader after ${RETURN_MS_MAX} ms`,
+      );
     this.#world.trace.line('the healthy clients are connected');
   }
 
@@ -141,8 +161,10 @@ export class OutageDrill {
     const held = [...this.#holds.all].filter(({ holder, name }) => holder === victim && name !== ELECTION);
     const names = [...new Set([LATE, ...held.map(({ name }) => name)])];
     const thief = pick(this.#random, this.#healthy);
-    const timer = this.#world.time.after(RETURN_MS_MAX, () => this.#world.report('liveness', 'a steal does not succeed'));
-    await Promise.all(names.map((name) => thief.steal(name, chance(this.#random, GRACE_SHARE))));
+    const timer = this.#world.time.after(RETURN_MS_MAX, () =>
+      this.#world.report('liveness', 'a steal does not succeed'),
+    );
+    await Promise.all(names.map((name) => thief.steal(name, this.#drawGrace())));
     timer.cancel();
     this.#tally.add('outage steals', names.length);
     return names;

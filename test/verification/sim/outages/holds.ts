@@ -1,6 +1,7 @@
 /** Records the running callbacks of an outage drill, and checks which of them may pass `assertHeld`. */
 import { type Grant, isQuorateError } from '../../../../client/index.js';
 import type { Report } from '../checks/check-report.js';
+import type { OutageScenario } from '../plan/draw-outages.js';
 
 export interface Holder {
   readonly name: string;
@@ -38,12 +39,12 @@ export function describeHold({ holder, name, lock, hasGrace }: Hold): string {
 export class Holds {
   readonly all = new Set<Hold>();
   readonly #steals = new Map<string, { readonly token: number; readonly atMs: number }>();
-  readonly #ttl: number;
+  readonly #scenario: OutageScenario;
   readonly #nowMs: () => number;
   readonly #report: Report;
 
-  constructor(ttl: number, nowMs: () => number, report: Report) {
-    this.#ttl = ttl;
+  constructor(scenario: OutageScenario, nowMs: () => number, report: Report) {
+    this.#scenario = scenario;
     this.#nowMs = nowMs;
     this.#report = report;
   }
@@ -62,9 +63,12 @@ export class Holds {
     const { token = 0, atMs = 0 } = this.#steals.get(name) ?? {};
     // The manual allows a holder to miss a steal, but only until the TTL of its last renewal has passed.
     for (const hold of passing)
-      if (hold.lock.token < token && this.#nowMs() > (hold.holder.faultAtMs ?? atMs) + this.#ttl)
+      if (hold.lock.token < token && this.#nowMs() > (hold.holder.faultAtMs ?? atMs) + this.#scenario.ttl)
         this.#report('stolen', `${describeHold(hold)} passes assertHeld after a steal and its TTL`);
     const rivals = passing.filter(({ lock }) => lock.token >= token);
-    if (rivals.length > 1) this.#report('exclusion', `${rivals.map(describeHold).join(' and ')} pass assertHeld`);
+    // It also allows two holders with the same token after a start from copies of the disks.
+    const count =
+      this.#scenario.outage === 'restore' ? new Set(rivals.map(({ lock }) => lock.token)).size : rivals.length;
+    if (count > 1) this.#report('exclusion', `${rivals.map(describeHold).join(' and ')} pass assertHeld`);
   }
 }

@@ -52,8 +52,8 @@ export function isFailoverSeed(seed: number): boolean {
 
 /** A drill injects its own faults into a cluster with default settings. */
 export function isDrillSeed(seed: number): boolean {
-  return [isFailoverSeed, isLockDrillSeed, isOverloadSeed, isFleetSeed, isCrowdSeed, isRestoreSeed, isOutageSeed].some((isOwn) =>
-    isOwn(seed),
+  return [isFailoverSeed, isLockDrillSeed, isOverloadSeed, isFleetSeed, isCrowdSeed, isRestoreSeed, isOutageSeed].some(
+    (isOwn) => isOwn(seed),
   );
 }
 

@@ -1,0 +1,46 @@
+/** Mutants of `outageGrace`, in the client and in the leader. */
+import { outageWith } from './focus.js';
+import type { FocusedMutant } from './mutant.js';
+
+const STEAL = { outage: 'members down', hasSteal: true, returnsEarly: true, ttl: 4_000, outageGrace: 120_000 } as const;
+
+export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
+  {
+    name: 'outage: lock at risk passes assertHeld',
+    focus: outageWith({ outage: 'none', fault: 'isolated', hasSteal: false, returnsEarly: false }),
+    hazard: 'An isolated holder works beside its successor.',
+    replacements: [{ file: 'client/api/lease.ts', find: 'throw inGrace(this.id);', replace: 'return void inGrace;' }],
+  },
+  {
+    name: 'outage: renewal confirms the locks of a lease',
+    focus: outageWith({ ...STEAL, fault: 'isolated' }),
+    hazard: 'A lock that was stolen during the grace is held again.',
+    replacements: [{ file: 'client/api/outage-grace.ts', find: 'checked < lapses', replace: 'checked < 0' }],
+  },
+  {
+    name: 'outage: late grant is not confirmed',
+    focus: outageWith({ ...STEAL, fault: 'suspended' }),
+    hazard: 'A callback starts under a stolen lock, whose response has arrived after the confirmation of its lease.',
+    replacements: [
+      {
+        file: 'client/recipes/locks/acquire.ts',
+        find: 'if (lease.hasLapsedSince(lapses))',
+        replace: 'if (lease.isInGrace)',
+      },
+    ],
+  },
+  {
+    name: 'outage: leader always waits for the whole grace',
+    focus: outageWith({ outage: 'members down', fault: 'killed', hasSteal: false }),
+    hazard: 'A dead holder blocks its lock although the other clients have returned.',
+    replacements: [{ file: 'node/lease/lease-keeper.ts', find: 'Math.min(wanted, ', replace: 'Math.max(wanted, ' }],
+  },
+  {
+    name: 'outage: leader does not wait for clients',
+    focus: outageWith({ outage: 'clients cut off', fault: 'none', outageGrace: 120_000 }),
+    hazard: 'Live holders lose their locks while no client reaches the cluster.',
+    replacements: [
+      { file: 'node/lease/lease-keeper.ts', find: 'Math.min(wanted, ', replace: 'Math.min(now, wanted, ' },
+    ],
+  },
+];
