@@ -131,6 +131,16 @@ export class Lease implements AsyncDisposable {
     return this.#outage !== undefined && this.state === 'atRisk';
   }
 
+  /** @internal How many renewals have succeeded only after the TTL. */
+  get lapses(): number {
+    return this.#kept.lapses;
+  }
+
+  /** @internal Whether the lease has been in its outage grace since it had this number of `lapses`. */
+  hasLapsedSince(lapses: number): boolean {
+    return this.#outage !== undefined && (this.isInGrace || this.lapses !== lapses);
+  }
+
   /** @internal The grace period of `releaseOnDisconnect`, or undefined without that option. */
   get graceMs(): number | undefined {
     return this.#args.graceMs;

@@ -264,6 +264,7 @@ async function attemptOnce(
   const { id, spec, options, keys, deadlineAt, unknownOutcomes, checkToken } = attempt;
   const use = new LockLeaseUse(leaseUse, id);
   const { lease } = use;
+  const { lapses } = lease;
   const { writes } = deps.caller;
   lease.locks.mayDelay ||= (options.lockDelay ?? 0) > 0;
   try {
@@ -286,7 +287,7 @@ async function attemptOnce(
         : await underLease(lease, attempt.signal, (signal) =>
             readValues(deps, keys, { signal, timeout: Math.max(1, deadlineAt - deps.clock.now()) }),
           );
-    if (lease.isInGrace) await whenDecided(deps, attempt, lease, token);
+    if (lease.hasLapsedSince(lapses)) await confirm(deps, attempt, lease, token, lapses);
     lease.assertAlive();
     checkToken(token);
     const { names, keep } = spec;
@@ -329,14 +330,23 @@ async function attemptOnce(
   }
 }
 
-/** Waits for the confirmation of a lock that has arrived in the outage grace of its lease. */
-async function whenDecided({ clock }: GrantDeps, attempt: Attempt, lease: Lease, token: number): Promise<void> {
-  let isLost = false;
+/**
+ * Has the cluster confirm a new lock if its lease has lapsed since the request, when it had `lapses`. The response can be
+ * older than a steal, and the confirmation of the lease covers only the locks that the client already had.
+ */
+async function confirm(deps: GrantDeps, attempt: Attempt, lease: Lease, token: number, lapses: number): Promise<void> {
   const guards = [{ name: attempt.spec.names[0] as Buffer, token }];
-  const forget = lease.outage?.add({ guards, onLost: () => void (isLost = true) });
-  const timeout = Math.max(1, attempt.deadlineAt - clock.now());
-  await lease.whenDecided({ signal: attempt.signal, timeout }).finally(forget);
-  if (isLost) throw new QuorateError('GRANT_LOST', { detail: 'the lock was removed during an outage' });
+  const left = (): number => Math.max(1, attempt.deadlineAt - deps.clock.now());
+  for (let checked = lapses; lease.hasLapsedSince(checked); ) {
+    await lease.whenHeld({ signal: attempt.signal, timeout: left() });
+    checked = lease.lapses;
+    const response = await underLease(lease, attempt.signal, (signal) =>
+      withRetries(deps, { signal, timeout: left(), retryIf: isUnavailable }, (options) =>
+        deps.caller.call(deps.requests.guardedTxn(guards, [], [], []), options),
+      ),
+    );
+    if (!response) throw new QuorateError('GRANT_LOST', { detail: 'the lock was removed during an outage' });
+  }
 }
 
 interface Granted {
