@@ -14,6 +14,8 @@
  * npm run bench -- fleet|idle [--clients 1000] [--only quorate|etcd] [--login off,on] [--route list, also address,haproxy-tcp]
  *                             [--part start,idle,kill,rolling,restart,proxy, also kill-follower,freeze-leader,freeze-follower]
  *                             [--seconds 10, for idle] [--ttl 10, in seconds] [--plaintext] [--baseline CHECKOUT]
+ *                             [--outage-grace MS]
+ * npm run bench -- outage [--part down-15,down-60,balancer,quorum] [--only quorate,quorate-grace,etcd,zookeeper]
  * npm run bench -- disconnect [--rounds 5] [--grace MS] [--clients 50] [--member leader|follower] [--route list,address]
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
@@ -69,6 +71,7 @@ import { runLeases } from './lease.js';
 import { compareLockLatency } from './lock-latency.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
+import { OUTAGE_PARTS, OUTAGE_SYSTEMS, runOutages } from './outage/run.js';
 import { OPERATIONS } from './overload-load.js';
 import { runPopularLock } from './popular-lock.js';
 import { runOverload } from './overload.js';
@@ -110,6 +113,7 @@ const { positionals, values } = parseArgs({
     login: { type: 'string' },
     plaintext: { type: 'boolean' },
     ttl: { type: 'string' },
+    'outage-grace': { type: 'string' },
     grace: { type: 'string' },
     baseline: { type: 'string' },
     beside: { type: 'string' },
@@ -189,6 +193,11 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   },
   fleet,
   idle: fleet,
+  outage: () =>
+    runOutages(
+      withEtcdInstalled(chosen('only', values.only, OUTAGE_SYSTEMS)),
+      chosen('part', values.part, OUTAGE_PARTS),
+    ),
   async disconnect() {
     const selected = selection(['quorate'], 'list,address');
     const grace = values.grace === undefined ? undefined : positive('grace', values.grace);
@@ -270,11 +279,13 @@ await benchmark();
 
 async function fleet(): Promise<void> {
   const subjects = subjectsOf(programs(), baseline);
+  const grace = values['outage-grace'];
   const options = {
     clients: positive('clients', values.clients ?? '1000'),
     parts: chosen('part', values.part ?? 'start,idle,kill,rolling,restart,proxy', FLEET_PARTS),
     hasTls: values.plaintext !== true,
     ttlSeconds: positive('ttl', values.ttl ?? '10'),
+    outageGraceMs: grace === undefined ? undefined : positive('outage-grace', grace),
     idleSeconds: positive('seconds', values.seconds ?? '10'),
     nodeArgs,
   };

@@ -190,14 +190,14 @@ export async function openZooKeeperQueue({ endpoint }: Target, job: Buffer, shar
   };
 }
 
-async function connect(endpoint: string, options: Partial<Option> = {}): Promise<Client> {
+export async function connect(endpoint: string, options: Partial<Option> = {}): Promise<Client> {
   const client = zookeeper.createClient(endpoint, { sessionTimeout: 30_000, ...options });
   client.connect();
   await once(client, 'connected');
   return client;
 }
 
-function call<T>(start: (done: (error: { toString(): string } | null, value: T) => void) => void): Promise<T> {
+export function call<T>(start: (done: (error: { toString(): string } | null, value: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     start((error, value) => (error === null ? resolve(value) : reject(new Error(error.toString()))));
   });

@@ -14,6 +14,7 @@ export interface ClientCounts {
   /** The watches that have reached the requested revision. */
   readonly watches: number;
   readonly lost: number;
+  readonly atRisk: number;
   /** The TCP connections that were ever established. Refused attempts do not count. */
   readonly connections: number;
   readonly openConnections: number;
@@ -54,6 +55,7 @@ serve<ClientRequest>(async (request): Promise<ClientCounts | void> => {
   return {
     watches: instances.filter(({ revision }) => revision >= request.revision).length,
     lost: instances.filter((instance) => instance.isLost()).length,
+    atRisk: instances.filter((instance) => instance.isAtRisk()).length,
     ...sockets,
     cpuMs: (user + system) / 1_000,
     bytes: process.memoryUsage.rss(),

@@ -20,6 +20,8 @@ import type { ProxyRequest } from './proxy-process.js';
 const PROCESSES = 4;
 /** The number of clients that a process starts at once. */
 const BATCH = 4;
+/** A larger fleet prints its progress at each multiple of this number, which shows where a start stalls. */
+const PROGRESS_CLIENTS = 1_000;
 
 export interface FleetSettings {
   readonly subject: Subject;
@@ -31,6 +33,7 @@ export interface FleetSettings {
   /** Whether the proxy is HAProxy instead of the benchmark's own. */
   readonly usesHaproxy: boolean;
   readonly ttlSeconds: number;
+  readonly outageGraceMs: number | undefined;
   /** Node.js flags for Quorate's members and the client processes. */
   readonly nodeArgs: readonly string[];
 }
@@ -69,6 +72,7 @@ export class Fleet {
     const target: FleetTarget = {
       subject,
       ttlSeconds: settings.ttlSeconds,
+      outageGraceMs: settings.outageGraceMs,
       endpoints: (hasProxy ? [port] : memberPorts).map((each) => `127.0.0.1:${each}`),
       tls: hasTls ? { ca: authority.cert, cert, key } : undefined,
       auth: hasLogin ? USER : undefined,
@@ -96,9 +100,20 @@ export class Fleet {
 
   async startClients(): Promise<void> {
     const left = Array.from({ length: this.settings.clients }, (_, number) => number);
+    const startMs = performance.now();
+    let started = 0;
     await Promise.all(
       this.#processes.map(async (child) => {
-        while (left.length > 0) await child.call({ kind: 'add', target: this.target, numbers: left.splice(0, BATCH) });
+        while (left.length > 0) {
+          await child
+            .call({ kind: 'add', target: this.target, numbers: left.splice(0, BATCH) })
+            .catch((cause: unknown) => {
+              throw new Error(`the start failed after ${started} clients`, { cause });
+            });
+          started += BATCH;
+          if (started % PROGRESS_CLIENTS === 0 && left.length > 0)
+            console.error(`${started} clients started after ${((performance.now() - startMs) / 1_000).toFixed(0)} s`);
+        }
       }),
     );
   }
@@ -113,7 +128,7 @@ export class Fleet {
     const all = await Promise.all(
       this.#processes.map((child) => child.call<ClientCounts>({ kind: 'count', revision })),
     );
-    const total = { watches: 0, lost: 0, connections: 0, openConnections: 0, cpuMs: 0, bytes: 0 };
+    const total = { watches: 0, lost: 0, atRisk: 0, connections: 0, openConnections: 0, cpuMs: 0, bytes: 0 };
     for (const name of Object.keys(total) as (keyof ClientCounts)[])
       for (const counts of all) total[name] += counts[name];
     return total;

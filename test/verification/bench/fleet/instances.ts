@@ -14,6 +14,7 @@ const WATCH_RETRY_MS_MAX = 500;
 export interface FleetTarget {
   readonly subject: Subject;
   readonly ttlSeconds: number;
+  readonly outageGraceMs: number | undefined;
   readonly endpoints: readonly string[];
   readonly tls: Readonly<Record<'ca' | 'cert' | 'key', string>> | undefined;
   readonly auth: Readonly<Record<'user' | 'password', string>> | undefined;
@@ -23,6 +24,8 @@ export interface Instance {
   /** The revision of the last event that the watch has delivered. */
   revision: number;
   isLost(): boolean;
+  /** Returns whether the lock is neither held nor lost, so that `whenHeld` would wait. */
+  isAtRisk(): boolean;
 }
 
 /** Resolves when the lock is held and the watch is established. */
@@ -31,7 +34,7 @@ export function startInstance(target: FleetTarget, number: number): Promise<Inst
 }
 
 async function startQuorate(
-  { subject, endpoints, tls, auth, ttlSeconds }: FleetTarget,
+  { subject, endpoints, tls, auth, ttlSeconds, outageGraceMs }: FleetTarget,
   number: number,
 ): Promise<Instance> {
   const { connect } = await importSdk(subject);
@@ -42,8 +45,13 @@ async function startQuorate(
     logger: SILENT,
     connectTimeout: START_MS_MAX,
   });
-  const lock = await client.mutex(String(number)).acquire({ ttl: ttlSeconds * 1_000 });
-  const instance: Instance = { revision: 0, isLost: () => lock.state === 'lost' };
+  const grace = outageGraceMs === undefined ? {} : { outageGrace: outageGraceMs };
+  const lock = await client.mutex(String(number)).acquire({ ttl: ttlSeconds * 1_000, ...grace });
+  const instance: Instance = {
+    revision: 0,
+    isLost: () => lock.state === 'lost',
+    isAtRisk: () => lock.remainingMs === 0 && lock.state === 'jeopardy',
+  };
   return new Promise((resolve, reject) => {
     const watch = async (): Promise<void> => {
       for await (const { kind, revision } of client.watch(KEY)) {
@@ -63,7 +71,9 @@ const watchBackoff = (): FaultHandling['watchBackoff'] => ({
   next: watchBackoff,
 });
 /** The default policy of `etcd3` blocks a host for 5 s after three failures. `etcd3` calls only `execute`. */
-const NO_CIRCUIT_BREAKER = { execute: async (call: () => unknown) => call() } as ReturnType<FaultHandling['host']>;
+export const NO_CIRCUIT_BREAKER = { execute: async (call: () => unknown) => call() } as ReturnType<
+  FaultHandling['host']
+>;
 
 async function startEtcd({ endpoints, tls, auth, ttlSeconds }: FleetTarget, number: number): Promise<Instance> {
   const client = new Etcd3({
@@ -90,7 +100,7 @@ async function startEtcd({ endpoints, tls, auth, ttlSeconds }: FleetTarget, numb
         .lease(await lease.grant()),
     )
     .commit();
-  const instance: Instance = { revision: 0, isLost: () => lease.revoked() };
+  const instance: Instance = { revision: 0, isLost: () => lease.revoked(), isAtRisk: () => false };
   const watcher = await client.watch().key(WATCHED_KEY).create();
   watcher.on('put', (entry) => (instance.revision = Number(entry.mod_revision)));
   // `etcd3` would skip the missed events if its new stream broke before it had delivered them.

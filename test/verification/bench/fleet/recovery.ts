@@ -1,52 +1,69 @@
 /** Measures how a fleet recovers from a fault. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Cluster } from '../../../harness/cluster.js';
+import type { MemberClient } from '../../../harness/cluster-client.js';
+import { type Cluster, settleTimeoutMs, until } from '../../../harness/cluster.js';
 import type { Txn } from '../../checkers/operation.js';
 import { type Fault, FAULTS, type Injected } from './faults.js';
 import type { Fleet } from './fleet.js';
 import { WATCHED_KEY } from './instances.js';
 
-export const RECOVERY_MS_MAX = 40_000;
+const RECOVERY_MS_MAX = 40_000;
 const POLL_MS = 100;
 /** A new leader restarts every TTL and adds an election timeout. The rest is for revoking the expired leases. */
 const EXPIRY_MARGIN_MS = 3_000;
 
+export const recoveryMsMax = (outageGraceMs = 0): number => RECOVERY_MS_MAX + outageGraceMs;
+
 export interface Recovery {
-  /** The time until the cluster accepted a write. Infinity if it exceeds RECOVERY_MS_MAX. */
+  /** The time until the cluster accepted a write. Infinity if it exceeds `recoveryMsMax`. */
   readonly writeMs: number;
-  /** The time until every watch had delivered that write. Infinity if it exceeds RECOVERY_MS_MAX. */
+  /** The time until every watch had delivered that write. Infinity if it exceeds `recoveryMsMax`. */
   readonly watchesMs: number;
   readonly watches: number;
   /** New connections per client until the watches were back, and until the locks were counted. */
   readonly connections: number;
   readonly allConnections: number;
   readonly lost: number;
+  /** Whether a member has returned its leases. Otherwise `lost` has only the clients' reports. */
+  readonly isConfirmed: boolean;
+  /** The locks that were at risk at the end, and the highest number at one time. */
+  readonly atRisk: number;
+  readonly atRiskMax: number;
+  /** The time after which no lock was at risk any more, or Infinity. */
+  readonly heldMs: number;
 }
 
 export async function measureRecovery(fleet: Fleet, fault: Fault): Promise<Recovery> {
   const {
     cluster,
-    settings: { clients, ttlSeconds },
+    settings: { clients, ttlSeconds, outageGraceMs },
   } = fleet;
   await fleet.logIn();
-  const leadership = await cluster.untilSettled();
-  const { revision: lastRevision } = await leadership.leader.client.range({ key: WATCHED_KEY });
+  const { revision: lastRevision } = await fromAnyMember(cluster, (client) => client.range({ key: WATCHED_KEY }));
   const before = await fleet.count();
-  const { atMs, repair }: Injected = await FAULTS[fault](fleet, leadership);
+  // A restart needs no roles, which overloaded members would not report in time.
+  const { atMs, repair }: Injected = await (fault === 'restart'
+    ? FAULTS.restart(fleet)
+    : FAULTS[fault](fleet, await cluster.untilSettled()));
   const elapsedMs = (): number => performance.now() - atMs;
+  const limitMs = recoveryMsMax(outageGraceMs);
 
-  const writeMs = (await writeOnce(cluster, lastRevision, atMs + RECOVERY_MS_MAX)) - atMs;
-  let back = await fleet.count(lastRevision + 1);
-  while (back.watches < clients && elapsedMs() < RECOVERY_MS_MAX) {
+  const writeMs = (await writeOnce(cluster, lastRevision, atMs + limitMs)) - atMs;
+  const expiredMs = writeMs < Infinity ? writeMs + ttlSeconds * 1_000 + EXPIRY_MARGIN_MS : 0;
+  let [back, end] = [before, before];
+  let [watchesMs, heldMs, atRiskMax] = [Infinity, 0, 0];
+  for (;;) {
+    end = await fleet.count(lastRevision + 1);
+    const nowMs = elapsedMs();
+    if (watchesMs === Infinity) back = end;
+    if (end.watches === clients) watchesMs = Math.min(watchesMs, nowMs);
+    heldMs = end.atRisk > 0 ? Infinity : Math.min(heldMs, nowMs);
+    atRiskMax = Math.max(atRiskMax, end.atRisk);
+    if (nowMs >= expiredMs && nowMs >= Math.min(limitMs, Math.max(watchesMs, heldMs))) break;
     await delay(POLL_MS);
-    back = await fleet.count(lastRevision + 1);
   }
-  const watchesMs = back.watches === clients ? elapsedMs() : Infinity;
-
-  if (writeMs < Infinity) await delay(Math.max(0, writeMs + ttlSeconds * 1_000 + EXPIRY_MARGIN_MS - elapsedMs()));
-  // Each client has one lease. If no member responds, only the clients' reports count.
-  const leases = await Promise.any(cluster.running.map(({ client }) => client.leaseCount())).catch(() => clients);
-  const end = await fleet.count();
+  // Each client has one lease.
+  const leases = await fromAnyMember(cluster, (client) => client.leaseCount()).catch(() => undefined);
   await repair?.();
   return {
     writeMs,
@@ -54,8 +71,19 @@ export async function measureRecovery(fleet: Fleet, fault: Fault): Promise<Recov
     watches: back.watches,
     connections: (back.connections - before.connections) / clients,
     allConnections: (end.connections - before.connections) / clients,
-    lost: Math.max(end.lost, clients - leases),
+    lost: Math.max(end.lost, clients - (leases ?? clients)),
+    isConfirmed: leases !== undefined,
+    atRisk: end.atRisk,
+    atRiskMax,
+    heldMs,
   };
+}
+
+/** Returns the first response of any member, and retries while all of them fail. */
+function fromAnyMember<T>(cluster: Cluster, call: (client: MemberClient) => Promise<T>): Promise<T> {
+  return until('a response of a member', settleTimeoutMs, () =>
+    Promise.any(cluster.running.map(({ client }) => call(client))).catch(() => undefined),
+  );
 }
 
 /**

@@ -17,15 +17,17 @@ export interface FleetOptions extends Omit<FleetSettings, 'subject'> {
 }
 
 export async function runFleet(subjects: readonly Subject[], options: FleetOptions): Promise<void> {
-  const { clients, hasLogin, hasProxy, usesHaproxy } = options;
+  const { clients, hasLogin, hasProxy, usesHaproxy, outageGraceMs } = options;
   const route = usesHaproxy ? ', HAProxy' : ', one address';
   // At a nice value of 0, Quorate's members would raise their priority above that of the clients, and etcd's would not.
   setPriority(Math.max(1, getPriority()));
-  const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? route : ''}${options.hasTls ? '' : ', no TLS'}`;
+  const grace = outageGraceMs === undefined ? '' : `, outageGrace ${outageGraceMs} ms`;
+  const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? route : ''}${options.hasTls ? '' : ', no TLS'}${grace}`;
   console.log(`\n${title}`);
   const results: Partial<Record<Subject['name'], Results>> = {};
   for (const subject of subjects) results[subject.name] = await measure(subject, options);
-  for (const line of verdictsOf(title, results.quorate ?? {}, results.etcd ?? {})) console.log(line);
+  for (const line of verdictsOf(title, results.quorate ?? {}, results.etcd ?? {}, outageGraceMs !== undefined))
+    console.log(line);
 }
 
 /** Consecutive parts share a fleet while it has all its locks and watches, because a start takes long. */
@@ -33,8 +35,9 @@ async function measure(subject: Subject, options: FleetOptions): Promise<Results
   const results: Results = {};
   const next = (): Part | undefined => FLEET_PARTS.find((part) => options.parts.includes(part) && !(part in results));
   const needsProxy = (): boolean => options.hasProxy || next() === 'proxy';
+  const outageGraceMs = subject.name === 'quorate' ? options.outageGraceMs : undefined;
   while (next() !== undefined) {
-    await Fleet.run({ ...options, subject, hasProxy: needsProxy() }, async (fleet) => {
+    await Fleet.run({ ...options, subject, outageGraceMs, hasProxy: needsProxy() }, async (fleet) => {
       const empty = await usageOf(fleet);
       const start = await measureStart(fleet, empty);
       for (let part = next(); part !== undefined && needsProxy() === fleet.settings.hasProxy; part = next()) {
@@ -48,8 +51,8 @@ async function measure(subject: Subject, options: FleetOptions): Promise<Results
           if (start.lost > 0) console.log(label, `includes ${start.lost} locks that were lost during the start`);
           const recovery = await measureRecovery(fleet, part);
           results[part] = recovery;
-          console.log(label, recoveryText(recovery));
-          if (recovery.lost > 0 || recovery.watchesMs === Infinity) return;
+          console.log(label, recoveryText(recovery, outageGraceMs));
+          if (recovery.lost + recovery.atRisk > 0 || recovery.watchesMs === Infinity || next() === undefined) return;
           await fleet.cluster.untilSettled();
         }
       }
