@@ -16,7 +16,7 @@ export function quorateLocks(client: Client, options: AcquireOptions): LockClien
       const lock = await client.mutex(name).acquire(options);
       return {
         isLost: () => lock.state === 'lost',
-        confirm: async () => (await client.txn().require(lock).commit()).succeeded,
+        confirm: async () => (await client.txn().require(lock).commit()).ok,
         release: () => lock.release(),
       };
     },
