@@ -24,7 +24,7 @@ describe.runIf(requirePeer('etcd 3.4', 'quorate') && needsHistory()).concurrent(
           await stop()
             .then(start)
             .then(() => cluster.untilSettled());
-        const warn = vi.fn();
+        const warn = vi.fn<(text: string) => void>();
         const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
         const client = await connect(endpoints, { leaseRenewer, timeout: 30_000, logger: { ...silentLogger, warn } });
         try {

@@ -57,7 +57,7 @@ describe.each([
   });
 
   it('a callback that ends at risk has its result after the outage, and no other callback starts', async () => {
-    const started = vi.fn();
+    const started = vi.fn<() => void>();
     const running = client.locks.request('a', options, () => sleep(20_000).then(() => 'done'));
     await cluster.advance(1_000);
     const end = begin();
@@ -75,7 +75,8 @@ describe.each([
   ])('lead campaigns again after %s has failed', async (_step, step) => {
     let terms = 0;
     const leading = client.election('e').lead(async (term) => {
-      for (terms += 1; terms === 1; await sleep(500)) await step(term);
+      terms += 1;
+      if (terms === 1) for (;;) await sleep(500).then<unknown>(() => step(term));
       return terms;
     }, options);
     await cluster.advance(1_000);
