@@ -102,6 +102,7 @@ const ofLease: Rows<Lease> = {
   onRenewed: nothing,
   proveAlive: nothing,
   refreshProof: nothing,
+  hasLapsedSince: nothing,
 };
 
 const txn: Rows<Txn> = {
