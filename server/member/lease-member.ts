@@ -17,7 +17,7 @@ import { LIMITS } from '../node/limits.js';
 import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
 import { asOfWrite, type MemberDeps, Requests, unwrapResult } from './requests.js';
-import { OUTAGE_GRACE_MS_MAX, type OutageGrace, outageGraceOf } from '../state/model/outage-grace.js';
+import { OUTAGE_GRACE_MS_MAX, type OutageGrace, outageGraceOf } from '../lib/outage-grace.js';
 
 export interface LeaseGrantRequest extends OutageGrace {
   readonly id: bigint;

@@ -33,7 +33,7 @@ import {
 import { outcomeToError, type Maybe, type MemberDeps, Requests, unwrapResult } from './requests.js';
 import type { ClockReading } from '../node/quorum-clock.js';
 import type { Leadership } from '../node/status-notifier.js';
-import { outageGraceOf } from '../state/model/outage-grace.js';
+import { outageGraceOf } from '../lib/outage-grace.js';
 
 export { SETTLED_WHEN_CLOSED };
 export type { PendingWrite };

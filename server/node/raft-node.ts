@@ -98,15 +98,12 @@ export class RaftNode implements PeerReceiver {
     this.#saveQueue = saveQueue;
     this.#scheduler = new Scheduler(clock, saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
-    const isNeeded = (): boolean => this.machine.leases.hasOutageGrace;
-    this.#clientReports = new ClientReports({ raft, transport, clock, isNeeded });
+    const shared = { raft, transport, clock, options };
+    this.#clientReports = new ClientReports({ ...shared, isNeeded: () => this.machine.leases.hasOutageGrace });
     this.#leases = new Leases({
       outages: this.#clientReports.outages,
-      transport,
-      clock,
-      options,
+      ...shared,
       observer,
-      raft,
       boot: loaded.boot,
       state: () => ({ leases: this.machine.leases, appliedTerm: this.#applier.point.term }),
       encode,

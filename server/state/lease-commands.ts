@@ -16,7 +16,7 @@ import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { Effects, Event, LeaseInfo, StateWrite } from './model/result.js';
 import type { Owner } from '../lib/owners.js';
-import { outageGraceOf } from './model/outage-grace.js';
+import { outageGraceOf } from '../lib/outage-grace.js';
 
 /** etcd's maximum TTL, 9,000,000,000 seconds. */
 export const LEASE_TTL_MS_MAX = 9_000_000_000_000;

@@ -16,7 +16,7 @@ import type { ChangeMemberCommand, Command, LeaseGranted, ReserveUse, Stamp } fr
 import { reserveUseOf } from '../../state/reserve.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
 import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
-import { outageGraceOf } from '../../state/model/outage-grace.js';
+import { outageGraceOf } from '../../lib/outage-grace.js';
 
 export type { Origin, ProposalId };
 
@@ -183,12 +183,7 @@ function fromWire(command: WireCommand): Command {
     case 'publishMember':
       return { kind: 'publishMember', ...command.value };
     case 'leaseGrant':
-      return {
-        kind: 'leaseGrant',
-        id: command.value.id,
-        ttlMs: safeInteger(command.value.ttlMs),
-        ...outageGraceOf(command.value),
-      };
+      return leaseGrantFromWire(command.value);
     case 'leaseRevoke':
       return { kind: 'leaseRevoke', id: command.value.id, ...(command.value.isForced && { isForced: true }) };
     case 'leaseExpire':
@@ -250,6 +245,10 @@ function memberChangeFrom(change: wire.MemberChange): ChangeMemberCommand['chang
   );
   if (known === undefined) throw new NewerReleaseError(`an unknown membership change of kind ${change}`);
   return known;
+}
+
+function leaseGrantFromWire(grant: wire.LeaseGrantCommand): Command {
+  return { kind: 'leaseGrant', id: grant.id, ttlMs: safeInteger(grant.ttlMs), ...outageGraceOf(grant) };
 }
 
 function grantedToWire({ id, grantedIndex }: LeaseGranted): wire.LeaseGranted {

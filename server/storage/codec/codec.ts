@@ -14,7 +14,7 @@ import type { AppliedPoint } from '../member-store.js';
 import type { StateHash } from '../state-hash.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 import { openRecord } from './record.js';
-import { outageGraceOf } from '../../state/model/outage-grace.js';
+import { outageGraceOf } from '../../lib/outage-grace.js';
 
 /** Which stored copy (generation) of the state and log is in use, and the entry after which its log starts. */
 export interface ActiveGeneration {

@@ -15,7 +15,7 @@ import type {
 } from '../../state/model/result.js';
 import { queryFromWire, queryToWire } from './query-codec.js';
 import { keyValueFrom, keyValueToWire } from './revision-codec.js';
-import { outageGraceOf } from '../../state/model/outage-grace.js';
+import { outageGraceOf } from '../../lib/outage-grace.js';
 
 const writer = new ReusedWriter(() => new BinaryWriter());
 

@@ -13,7 +13,7 @@ import { causeCodes, decodeDeleteCause, keyValueFrom, keyValueToWire } from '../
 import type { StoredRevision } from '../member-store.js';
 import { type PackedRevision, unpacked } from '../state-scan.js';
 import type { LeafElement } from './bolt-page.js';
-import { outageGraceOf } from '../../state/model/outage-grace.js';
+import { outageGraceOf } from '../../lib/outage-grace.js';
 
 const REVISION_BYTES = 17;
 const SEPARATOR = 0x5f;
