@@ -99,7 +99,7 @@ export class RaftNode implements PeerReceiver {
     this.#scheduler = new Scheduler(clock, saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
     const shared = { raft, transport, clock, options };
-    this.#clientReports = new ClientReports({ ...shared, isNeeded: () => this.machine.leases.hasOutageGrace });
+    this.#clientReports = new ClientReports({ ...shared, isNeeded: () => this.machine.leases.withOutageGrace > 0 });
     this.#leases = new Leases({
       outages: this.#clientReports.outages,
       ...shared,

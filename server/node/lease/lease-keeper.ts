@@ -105,7 +105,7 @@ export class LeaseKeeper {
       request.refused();
       return;
     }
-    if (request.renew) this.#postponeExpiry(request.id);
+    if (request.renew) this.#postponeExpiry(request);
     this.#trackBinding(request);
     this.#open.add(request);
     this.#arrived.push(request);
@@ -257,11 +257,13 @@ export class LeaseKeeper {
    * still leads. A large log entry can delay that confirmation past the lease's deadline. An expired lease stays
    * expired.
    */
-  #postponeExpiry(id: bigint): void {
+  #postponeExpiry({ id, caller = '' }: KeeperRequest): void {
     const lease = this.#deps.leases.get(id);
     if (lease === undefined) return;
     const timed = this.#timed(lease);
     const now = this.#deps.clock.now();
+    if (lease.outageGraceMs !== undefined && isLateAt(now, lease, timed))
+      this.#deps.outages.arrivedLate(caller, this.#deps.leases.withOutageGrace, now);
     if (this.#waiting.delete(id) || now < timed.deadline) timed.deadline = now + lease.ttlMs;
   }
 
@@ -304,7 +306,7 @@ export class LeaseKeeper {
   /** Reports a late renewal, unless the previous one was late too: a client that is always late is not returning. */
   #noteReturn(lease: LeaseInfo, timed: TimedLease): void {
     const now = this.#deps.clock.now();
-    const isLate = timed.confirmedDeadline - now < lease.ttlMs / 2;
+    const isLate = isLateAt(now, lease, timed);
     if (isLate && !timed.wasLate) this.#deps.outages.renewedLate(lease.ttlMs, this.#lastRenewal(lease, timed), now);
     timed.wasLate = isLate;
     this.#waiting.delete(lease.id);
@@ -443,4 +445,9 @@ export class LeaseKeeper {
     const proposed = this.#deps.propose({ kind: 'leaseCheckpoint', term: this.term, leases });
     return proposed.ok ? proposed.id.index : undefined;
   }
+}
+
+/** The SDK renews after a third of the TTL, so a renewal after half of it is late. */
+function isLateAt(now: number, { ttlMs }: LeaseInfo, { confirmedDeadline }: TimedLease): boolean {
+  return confirmedDeadline - now < ttlMs / 2;
 }

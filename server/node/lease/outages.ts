@@ -11,6 +11,9 @@ const CURRENT_MS = 4 * REPORT_MS;
 /** Clients are still returning while their late renewals are less than this far apart. */
 const RETURN_GAP_MS_MAX = 5_000;
 const SILENCES_MAX = 64;
+/** The cluster is congested if the late clients number at least this many, and this share of the leases with a grace. */
+const LATE_CLIENTS_MIN = 8;
+const LATE_SHARE_MIN = 0.05;
 
 export class Outages {
   #activeAt = -Infinity;
@@ -19,6 +22,9 @@ export class Outages {
   /** For each member, its last report and the start of its oldest active connection. */
   readonly #reports = new Map<NodeId, { readonly at: number; readonly connectedAt: number }>();
   #lateRenewalAt = -Infinity;
+  /** The last late renewal from each client address, oldest first. It holds just enough to show a congestion. */
+  readonly #lateClients = new Map<string, number>();
+  #congestedAt = -Infinity;
 
   /** Records that a client has reached the cluster within the last report interval. */
   active(now: number): void {
@@ -41,6 +47,21 @@ export class Outages {
     if (this.#wasInterrupted(ttlMs, renewedAt, now)) this.#lateRenewalAt = now;
   }
 
+  /**
+   * Records the arrival of a late renewal for one of the `leases` with a grace. If many live clients are late together,
+   * the cluster is not serving them in time, as while a fleet reconnects. That counts as an outage.
+   */
+  arrivedLate(client: string, leases: number, now: number): void {
+    const needed = Math.max(LATE_CLIENTS_MIN, Math.ceil(leases * LATE_SHARE_MIN));
+    this.#lateClients.delete(client);
+    this.#lateClients.set(client, now);
+    for (const [other, at] of this.#lateClients) {
+      if (this.#lateClients.size <= needed && now - at <= RETURN_GAP_MS_MAX) break;
+      this.#lateClients.delete(other);
+    }
+    if (this.#lateClients.size === needed) this.#congestedAt = now;
+  }
+
   /** Returns the earliest expiry of a lease that was last renewed at `renewedAt`. Call it again at that time. */
   waitUntil(ttlMs: number, renewedAt: number, now: number): number {
     if (!this.#wasInterrupted(ttlMs, renewedAt, now)) return now;
@@ -53,10 +74,10 @@ export class Outages {
     return ![...this.#reports.values()].some(({ connectedAt }) => connectedAt <= since);
   }
 
-  /** Returns the end of the last silence that is longer than a renewal interval, or its earliest end if it continues. */
+  /** Returns the end of the last congestion or silence beyond a renewal interval, or its earliest end if it continues. */
   #returnedAt(ttlMs: number, now: number): number {
     const toleratedMs = Math.max(ttlMs / 3, CURRENT_MS);
     if (now - this.#activeAt > toleratedMs) return now - REPORT_MS;
-    return this.#silences.findLast(({ ms }) => ms > toleratedMs)?.endedAt ?? -Infinity;
+    return Math.max(this.#congestedAt, this.#silences.findLast(({ ms }) => ms > toleratedMs)?.endedAt ?? -Infinity);
   }
 }

@@ -29,7 +29,7 @@ interface Attached {
 /** The read-only part of the table, for code outside apply. */
 export type LeaseView = Pick<
   LeaseTable,
-  'size' | 'get' | 'keyCount' | 'keysOf' | 'everyKey' | 'all' | 'owners' | 'hasOutageGrace'
+  'size' | 'get' | 'keyCount' | 'keysOf' | 'everyKey' | 'all' | 'owners' | 'withOutageGrace'
 >;
 
 export function ownerOfLease(lease: LeaseInfo | undefined): Owner {
@@ -48,9 +48,9 @@ export class LeaseTable {
     return this.#leases.size;
   }
 
-  /** Whether any lease has an outage grace. */
-  get hasOutageGrace(): boolean {
-    return this.#withOutageGrace > 0;
+  /** The number of leases with an outage grace. */
+  get withOutageGrace(): number {
+    return this.#withOutageGrace;
   }
 
   get heapBytes(): number {

@@ -134,6 +134,20 @@ describe('a lease with an outage grace waits', () => {
     },
   );
 
+  it.each([
+    [8, 10_000],
+    [1, 1_000],
+  ])('beside a connected client only if many others are late: %i give %i ms', async (clients, ms) => {
+    const { cluster, member, connect, advance, grant, expectExpiryIn } = await start();
+    connect();
+    const others = [2n, 3n, 4n, 5n, 6n, 7n, 8n, 9n];
+    for (const id of [...others, 1n]) await grant(id);
+    await advance(9_000);
+    const renew = (id: bigint, at: number) => member().leases.keepAlive(id, { address: `app:${at % clients}` });
+    await cluster.run(Promise.all(others.map(renew)));
+    await expectExpiryIn(ms);
+  });
+
   it('for its clients after a restart of all members', async () => {
     const { cluster, connect, advance, grant, expectExpiryIn } = await start();
     await grant();
