@@ -433,6 +433,14 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
   history.begin(() => newestRevision(caller, requests));
   const watches = new WatchStream(streams);
   const leaseKeeper = deps.renewer ?? new LeaseKeeper({ ...deps, session: deps.renewals });
+  // Locks that this client has released may be back on a lease that has outlasted the restore of the members' disks.
+  deps.renewals.onRollback = () => {
+    for (const lease of leaseKeeper.leases) {
+      if (!lease.hasOutageGrace) continue;
+      logger.warn(`giving up lease ${lease.id}: the cluster was rolled back, and has lost writes of this client`);
+      lease.lose();
+    }
+  };
   deps.guard?.listeners.add((clusterId, isReplacement) => {
     if (isReplacement) {
       // A restored cluster may have a lease, but not the locks and keys that were attached to it after the backup.

@@ -2,17 +2,49 @@
  * Confirms a lease with `outageGrace` after a lapse, which is a TTL without a renewal. The next renewal proves only the
  * lease. A steal or a forced release leaves the lease alive, so the cluster must also check each token on it.
  */
+import type { CallOptions } from '../calls/caller.js';
 import { retryLoop } from '../calls/retry-loop.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
-import { isUnavailable, messageOf, type QuorateError } from '../core/quorate-error.js';
+import { isQuorateError, isUnavailable, messageOf, QuorateError } from '../core/quorate-error.js';
+import { type AwaitFields, grantAwait } from '../wire/grant-wire.js';
 import type { Guard } from '../wire/txn-wire.js';
 import type { RevokerDeps } from './lease-revoker.js';
 
+/** Identifies a lock by its acquire request, or a job or partition by its keys. */
+export type Held =
+  | Required<Pick<AwaitFields, 'attempt' | 'name' | 'change' | 'token'>>
+  | { readonly guards: readonly Guard[] };
+
 /** A lock, job or partition on a lease. */
-export interface Holding {
-  readonly guards: readonly Guard[];
+export type Holding = Held & {
   /** Called if the cluster no longer has the holding, or with the `failure` that has prevented the check. */
   onLost(failure: string | undefined): void;
+};
+
+/** Returns whether the cluster still has `held`. Rejects for a lock whose request remains without its token. */
+export async function isStillHeld(
+  { caller, requests }: Pick<RevokerDeps, 'caller' | 'requests'>,
+  held: Held,
+  options: CallOptions,
+): Promise<boolean> {
+  const passes = async (guards: readonly Guard[]): Promise<boolean> =>
+    (await caller.call(requests.guardedTxn(guards, [], [], []), options)) !== undefined;
+  if ('guards' in held) return passes(held.guards);
+  // A holder may lack the read permission for the guard. An empty transaction also brings the member up to date.
+  const isCurrent = await passes([held]).catch((error: unknown) => {
+    if (isQuorateError(error, 'PERMISSION_DENIED')) return passes([]);
+    throw error;
+  });
+  try {
+    // After a rollback, the token can belong to another request.
+    const { isRolledBack, token } = await caller.call(grantAwait({ ...held, until: 'granted' }), options);
+    if (isRolledBack === true || token === 0)
+      throw new QuorateError('GRANT_LOST', { detail: `the lock's request no longer has the token ${held.token}` });
+    return isCurrent;
+  } catch (error) {
+    if (isQuorateError(error, 'GRANT_NOT_FOUND')) return false;
+    throw error;
+  }
 }
 
 export type GraceTerms = Pick<OutageGrace, 'ms' | 'isStored'>;
@@ -70,13 +102,11 @@ export class OutageGrace {
 
   async #check(holding: Holding, lapses: number): Promise<void> {
     this.#holdings.set(holding, lapses);
-    const { caller, requests } = this.#deps;
     const options = { signal: this.#signal, timeout: this.waitMs };
     const retryIf = (error: QuorateError): boolean => error.retryable || isUnavailable(error);
     let failure: string | undefined;
     try {
-      const request = requests.guardedTxn(holding.guards, [], [], []);
-      if (await retryLoop(this.#deps, { ...options, retryIf }, () => caller.call(request, options))) return;
+      if (await retryLoop(this.#deps, { ...options, retryIf }, () => isStillHeld(this.#deps, holding, options))) return;
     } catch (error) {
       failure = `the cluster has not confirmed the token after an outage: ${messageOf(error)}`;
     }

@@ -19,6 +19,8 @@ export class SequenceWindow {
   readonly #states: Uint8Array;
   #next = 1;
   #settled = 0;
+  /** The highest number that the cluster has reported as applied. */
+  lastApplied = 0;
 
   /** `size` is the number of replies that the server caches for the session. */
   constructor(size: number) {
@@ -52,6 +54,7 @@ export class SequenceWindow {
   /** Marks a write as applied, so that the server accepts the next sequence number. */
   applied(sequence: number): void {
     this.#end(sequence, APPLIED);
+    if (sequence > this.lastApplied) this.lastApplied = sequence;
   }
 
   /**

@@ -118,6 +118,11 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return this.#window.settled;
   }
 
+  /** The highest sequence number that the cluster has reported as applied. */
+  get lastApplied(): number {
+    return this.#window.lastApplied;
+  }
+
   get inFlightCount(): number {
     return this.#inFlight.size;
   }

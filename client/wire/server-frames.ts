@@ -29,6 +29,8 @@ export interface Welcome {
   readonly memberId: bigint;
   readonly leadership: Leadership;
   readonly sessionTtlMs: number;
+  /** The sequence number of the session's last applied write, from a linearizable read. */
+  readonly appliedSequence: number;
   readonly windowReplies: number;
   readonly requestsInFlight: number;
   /** The member's request size limit in bytes, or Infinity if the member does not report it. */
@@ -61,6 +63,7 @@ export function serverFrame(bytes: Uint8Array): ServerFrame {
           memberId: value.memberId,
           leadership: leadershipOf(value.leadership),
           sessionTtlMs: Number(value.sessionTtlMs),
+          appliedSequence: Number(value.appliedSequence),
           windowReplies: value.windowReplies,
           requestsInFlight: value.requestsInFlight,
           requestBytesMax: value.requestBytesMax || Infinity,

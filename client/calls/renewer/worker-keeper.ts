@@ -29,6 +29,7 @@ export class WorkerLease implements HeldLease {
   readonly slot: number;
   readonly events: LeaseEvents;
   readonly hasBinding: boolean;
+  readonly hasOutageGrace: boolean;
   /** The count at the last access of the deadline. */
   lapses = 0;
   readonly #table: LeaseTable;
@@ -45,6 +46,7 @@ export class WorkerLease implements HeldLease {
     this.#table = table;
     this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs, outageGraceMs);
     this.hasBinding = graceMs !== undefined;
+    this.hasOutageGrace = outageGraceMs !== undefined;
     // Defer the first check, so that `onLost` cannot fire before the caller has received the lease.
     this.#timer = sharedClock.setTimer(() => this.#check(), 0);
   }

@@ -14,12 +14,14 @@ const PROBE_REQUEST = Buffer.from([0x0a, 1, 0, 0x48, 1]);
 const CALLS_MAX = 256;
 const ignore = (): void => undefined;
 
-/** Connects the lease keeper with the session, which each set one function. */
+/** Connects the lease keeper with the session, which sets `send` and calls the other functions. */
 export interface SessionRenewals {
   /** Sends a renewal. Returns false if the session cannot do that now. A later failure is not reported. */
   send?: (lease: LeaseId, onRenewed: (response: Renewed) => void) => boolean;
   /** Lets renewals join the next frame. A stream sends only one frame per iteration of the event loop. */
   beforeFrame?: (now: number) => void;
+  /** Called before the session resumes on a cluster that lacks some of the session's acknowledged writes. */
+  onRollback?: () => void;
 }
 
 export class SessionKeepalive {

@@ -264,13 +264,20 @@ export class SessionCaller implements Caller {
   }
 
   #createExchange(link: Link): Exchange {
-    const { clock, notices } = this.#options;
+    const { clock, notices, renewals } = this.#options;
+    const sessionId = this.#sessionId;
+    // The handshake may miss the writes that another stream completes from now on.
+    const { lastApplied } = this.#ledger;
     const isWaiting = (): boolean => this.#ledger.inFlightCount + notices.size > 0;
     return new Exchange(
       link,
-      { clientName: this.#clientName, clock, sessionId: this.#sessionId },
+      { clientName: this.#clientName, clock, sessionId },
       {
-        onWelcome: (welcome) => this.#onWelcome(link, welcome),
+        onWelcome: (welcome) => {
+          const isResumed = welcome.sessionId === sessionId && welcome.clusterId === this.#clusterId;
+          if (isResumed && welcome.appliedSequence < lastApplied) renewals.onRollback?.();
+          this.#onWelcome(link, welcome);
+        },
         onReplies: (bytes) => this.#onReplies(link, bytes),
         onLeadership: (leadership) => link === this.#current && this.#leaderMove.update(leadership),
         // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.

@@ -57,6 +57,7 @@ export interface LeaseEvents {
 /** The deadline, timers and binding of one lease in a LeaseKeeper. */
 export class KeptLease implements HeldLease {
   readonly id: LeaseId;
+  readonly hasOutageGrace: boolean;
   readonly #clock: Clock;
   readonly #events: LeaseEvents;
   readonly #deadline: LeaseDeadline;
@@ -75,6 +76,7 @@ export class KeptLease implements HeldLease {
 
   constructor({ id, sent, ttlMs, graceMs, outageGraceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
     this.id = id;
+    this.hasOutageGrace = outageGraceMs !== undefined;
     this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs, outageGraceMs);
     this.binding = graceMs === undefined ? undefined : new LeaseBinding(graceMs);
     this.#acknowledged = sent;

@@ -4,6 +4,7 @@
  * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
 import type { Lease } from '../../api/lease.js';
+import { isStillHeld } from '../../api/outage-grace.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
 import type { CallOptions, ClientState } from '../../calls/caller.js';
 import type { DroppedCalls } from '../../calls/dropped-calls.js';
@@ -287,7 +288,7 @@ async function attemptOnce(
         : await underLease(lease, attempt.signal, (signal) =>
             readValues(deps, keys, { signal, timeout: Math.max(1, deadlineAt - deps.clock.now()) }),
           );
-    if (lease.hasLapsedSince(lapses)) await confirm(deps, attempt, lease, token, lapses);
+    if (lease.hasLapsedSince(lapses)) await confirm(deps, attempt, lease, response, lapses);
     lease.assertAlive();
     checkToken(token);
     const { names, keep } = spec;
@@ -334,18 +335,24 @@ async function attemptOnce(
  * Has the cluster confirm a new lock if its lease has lapsed since the request, when it had `lapses`. The response can be
  * older than a steal, and the confirmation of the lease covers only the locks that the client already had.
  */
-async function confirm(deps: GrantDeps, attempt: Attempt, lease: Lease, token: number, lapses: number): Promise<void> {
-  const guards = [{ name: attempt.spec.names[0] as Buffer, token }];
+async function confirm(
+  deps: GrantDeps,
+  attempt: Attempt,
+  lease: Lease,
+  { token, change }: Pick<AcquireResponse, 'token' | 'change'>,
+  lapses: number,
+): Promise<void> {
+  const held = { attempt: attempt.id, name: attempt.spec.names[0] as Buffer, change, token };
   const left = (): number => Math.max(1, attempt.deadlineAt - deps.clock.now());
   for (let checked = lapses; lease.hasLapsedSince(checked); ) {
     await lease.whenHeld({ signal: attempt.signal, timeout: left() });
     checked = lease.lapses;
-    const response = await underLease(lease, attempt.signal, (signal) =>
+    const isHeld = await underLease(lease, attempt.signal, (signal) =>
       withRetries(deps, { signal, timeout: left(), retryIf: isUnavailable }, (options) =>
-        deps.caller.call(deps.requests.guardedTxn(guards, [], [], []), options),
+        isStillHeld(deps, held, options),
       ),
     );
-    if (!response) throw new QuorateError('GRANT_LOST', { detail: 'the lock was removed during an outage' });
+    if (!isHeld) throw new QuorateError('GRANT_LOST', { detail: 'the lock was removed during an outage' });
   }
 }
 

@@ -118,7 +118,7 @@ export class CachedLock {
     this.#entry = entry;
     const onLost = (): void => this.#end(entry);
     const forgetLease = onAbort(use.lease.signal, onLost);
-    const forgetHolding = use.lease.outage?.add({ guards: [{ name, token }], onLost });
+    const forgetHolding = use.lease.outage?.add({ attempt, name, change, token, onLost });
     const forget = (): void => {
       forgetHolding?.();
       cachedLocks.count -= 1;

@@ -113,7 +113,10 @@ export class Grant implements AsyncDisposable {
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     if (args.startsLater !== true) this.start();
     this.#forgetHolding = this.#lease.outage?.add({
-      guards: this.guards,
+      attempt: args.attempt,
+      name: args.names[0] as Buffer,
+      change: args.change,
+      token: args.token,
       onLost: (failure) => this.#on(failure === undefined ? 'gone' : 'forfeit', failure),
     });
     this.#forgetLease = onAbort(this.#lease.signal, () => {
