@@ -63,12 +63,11 @@ export class OutageDrill {
     world.trace.line('all faults have ended');
     victim?.heal();
     await world.sleep(ttl + HANDOVER_MS);
-    for (const hold of before) {
+    // A client gives up its leases if a restore has lost one of its writes.
+    for (const hold of outage === 'restore' ? [] : before) {
       if (hold.holder === victim || hold.untilMs < Infinity || stolen.includes(hold.name)) continue;
       if (outage === 'none' || (hold.hasGrace && outageMs + HANDOVER_MS < outageGrace)) this.#expectKept(hold);
     }
-    // Released locks return with the disks, and last as long as their leases, so the applications must restart.
-    if (outage === 'restore') await this.#restartApplications(victim);
     await this.#expectHolders(world.time.nowMs + ttl + HANDOVER_MS);
   }
 
@@ -103,12 +102,6 @@ export class OutageDrill {
   /** Without the option, a holder that wakes from a suspend relies on its next renewal, and can miss a steal. */
   #drawGrace(): boolean {
     return this.#scenario.fault === 'suspended' || chance(this.#random, GRACE_SHARE);
-  }
-
-  async #restartApplications(victim: Application | undefined): Promise<void> {
-    for (const application of [...this.#healthy, victim]) application?.inject('killed');
-    const successor = await this.#connect();
-    for (const name of NAMES) void successor.contend(name, this.#drawGrace());
   }
 
   /** Copies the disks, and lets some locks change their holders afterward. Returns the function that restores them. */

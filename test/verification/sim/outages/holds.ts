@@ -66,9 +66,6 @@ export class Holds {
       if (hold.lock.token < token && this.#nowMs() > (hold.holder.faultAtMs ?? atMs) + this.#scenario.ttl)
         this.#report('stolen', `${describeHold(hold)} passes assertHeld after a steal and its TTL`);
     const rivals = passing.filter(({ lock }) => lock.token >= token);
-    // It also allows two holders with the same token after a start from copies of the disks.
-    const count =
-      this.#scenario.outage === 'restore' ? new Set(rivals.map(({ lock }) => lock.token)).size : rivals.length;
-    if (count > 1) this.#report('exclusion', `${rivals.map(describeHold).join(' and ')} pass assertHeld`);
+    if (rivals.length > 1) this.#report('exclusion', `${rivals.map(describeHold).join(' and ')} pass assertHeld`);
   }
 }
