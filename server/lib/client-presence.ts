@@ -33,6 +33,7 @@ export class ClientPresence {
   readonly #connections = new Set<Tracked>();
   #checks = 0;
   #wasCalled = false;
+  #openCalls = 0;
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
@@ -41,6 +42,17 @@ export class ClientPresence {
   /** Records a call that has no lasting connection. */
   called(): void {
     this.#wasCalled = true;
+  }
+
+  /** Like `called`, until the returned idempotent function is called. A call can wait long, as for a lock. */
+  openCall(): () => void {
+    let open = 1;
+    this.called();
+    this.#openCalls += open;
+    return () => {
+      this.#openCalls -= open;
+      open = 0;
+    };
   }
 
   /** Tracks a connection from its first client call, until the returned function is called. */
@@ -52,8 +64,8 @@ export class ClientPresence {
   }
 
   /**
-   * Returns the age of the oldest connection that has sent data since the previous check, 0 if there were only new
-   * calls, or undefined if no client was active. A connection has at most one unanswered ping.
+   * Returns the age of the oldest connection that has sent data since the previous check, 0 if there were only calls
+   * without one, or undefined if no client was active. A connection has at most one unanswered ping.
    */
   check(): number | undefined {
     const wasCalled = this.#wasCalled;
@@ -74,6 +86,6 @@ export class ClientPresence {
       }
       if (isActive) return this.#clock.now() - tracked.since;
     }
-    return wasCalled ? 0 : undefined;
+    return wasCalled || this.#openCalls > 0 ? 0 : undefined;
   }
 }

@@ -22,8 +22,16 @@ export function trackInProcess(clients: ClientPresence | undefined, transport: I
   if (clients === undefined) return transport;
   return {
     unary(method, request, options, done) {
-      if (isClientCall(method)) clients.called();
-      return transport.unary(method, request, options, done);
+      if (!isClientCall(method)) return transport.unary(method, request, options, done);
+      const end = clients.openCall();
+      const cancel = transport.unary(method, request, options, (status, response) => {
+        end();
+        done(status, response);
+      });
+      return () => {
+        end();
+        cancel();
+      };
     },
     stream(method, metadata, handler, from) {
       if (!isClientCall(method)) return transport.stream(method, metadata, handler, from);

@@ -51,3 +51,16 @@ it('the JSON gateway returns the outage grace only for a lease that has one', as
   expect(await grant('{"TTL":10}')).not.toContain('outage');
   expect(await grant('{"TTL":10,"outage_grace_ms":5000}')).toContain('"outage_grace_ms":5000');
 });
+
+it('counts an HTTP client for as long as it waits for a lock', async () => {
+  const member = await serveMember();
+  const isWaiting = () => [member.node.clients.check(), member.node.clients.check()][1] !== undefined;
+  await member.http('/locks/a', { method: 'POST' });
+  const stop = new AbortController();
+  const waiting = fetch(`${member.url}/locks/a?wait=600`, { method: 'POST', signal: stop.signal }).catch(String);
+  await expect.poll(async () => (await member.http('/locks/a')).body).toContain('"waiting":1');
+  await expect.poll(isWaiting).toBe(true);
+  stop.abort();
+  await waiting;
+  await expect.poll(isWaiting).toBe(false);
+});
