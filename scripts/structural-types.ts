@@ -12,7 +12,8 @@ export function makeStructural(declarations: string): string {
 /**
  * Rewrites the members that released types have gained, so that both an application's older fakes and its calls compile.
  * A fake needs the member to be optional, and strict TypeScript calls an optional member only if its type is `any`.
+ * A new internal member has the tags `internal` and `hidden`, and is removed.
  */
 export function admitOlderFakes(declarations: string): string {
-  return declarations.replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;');
+  return declarations.replaceAll(/^ +\/\*\*[\s*]*@internal @hidden[\s\S]*?\*\/\n.*;\n/gm, '').replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;');
 }

@@ -26,6 +26,8 @@ const membersOf = (type: Type): readonly Type[] => (type.isUnionType() ? type.ge
 export class TypeChanges {
   readonly #checker: Checker;
   readonly #folder: string;
+  /** Whether a new internal member of a class counts as a change. A complete fake of the class needs it. */
+  reportsInternals = false;
   readonly #found = new Set<string>();
   /** Every pair that was queued. Iteration includes later additions, so types are reported under their shortest path. */
   readonly #pairs = new Map<string, Pair>();
@@ -160,7 +162,7 @@ export class TypeChanges {
       const isNewlyRequired = !isOptional(now) && (old === undefined || isOptional(old));
       // An interface can inherit the members of a class.
       const isOfClass = isClass || ((now.getParent()?.flags ?? 0) & SymbolFlags.Class) !== 0;
-      if (isNewlyRequired && !(isOfClass && this.#isInternal(now)))
+      if (isNewlyRequired && (this.reportsInternals || !(isOfClass && this.#isInternal(now))))
         this.#found.add(`${path}.${name}: ${isClass ? 'new class member' : 'new required field'}`);
     }
     for (const [name, old] of olds) {

@@ -22,7 +22,7 @@ const root = resolve(import.meta.dirname, '../../..');
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-types-')));
 /** Types are kept compatible since 0.3.0. */
 const releases = RELEASES.slice(3);
-/** A new member of a class breaks only a hand-written fake of the whole class. List it here, and in the upgrade steps. */
+/** A new member of a class breaks only a hand-written fake of the whole class. For new ones, see `admitOlderFakes`. */
 const NEW_CLASS_MEMBERS = ['Client.locks', 'Grant.entry', 'Grant.wantedSignal', 'Term.entry'];
 
 const PROGRAM = `
@@ -86,8 +86,9 @@ function write(name: string, text: string): string {
   return join(folder, name);
 }
 
-function changesOf(files: readonly (readonly string[])[]): string[] {
+function changesOf(files: readonly (readonly string[])[], reportsInternals = false): string[] {
   const changes = new TypeChanges(project.checker, folder);
+  changes.reportsInternals = reportsInternals;
   for (const pair of files) {
     const [before, after] = pair.map((file) => {
       const source = project.program.getSourceFile(resolve(folder, file));
@@ -142,7 +143,7 @@ afterAll(() => {
 describe.each(releases)('the types of release %s', (release) => {
   it('have gained no required field and no union member, and have lost nothing', () => {
     const current = entryPoints('current');
-    const changes = changesOf([...entryPoints(release)].map(([name, file]) => [file, current.get(name) ?? name]));
+    const changes = changesOf([...entryPoints(release)].map(([name, file]) => [file, current.get(name) ?? name]), release === releases.at(-1));
     const accepted = NEW_CLASS_MEMBERS.map((name) => `${name}: new class member`);
     expect(changes.filter((change) => !accepted.includes(change))).toEqual([]);
   });
