@@ -88,6 +88,7 @@ export class Lease implements AsyncDisposable {
   #renewedAt: Moment;
   /** How the keeper has lost the lease: `early` is before its deadline, so the cluster has removed it. */
   #loss: 'early' | 'onTime' | undefined;
+  #wasLostInOutage = false;
   readonly #outage: OutageGrace | undefined;
   /** Resolves when the state may have changed. Set only while `whenDecided` waits. */
   #changed: Deferred<void> | undefined;
@@ -159,6 +160,11 @@ export class Lease implements AsyncDisposable {
   /** @internal Whether the lease has ended by `revoke` or `close`. */
   get wasEndedByClient(): boolean {
     return this.#end !== undefined && this.#loss === undefined;
+  }
+
+  /** @internal Whether the lease has ended because its keepalives got no response. The cluster may still have it. */
+  get wasLostInOutage(): boolean {
+    return this.#wasLostInOutage;
   }
 
   /** @internal Whether the grace period is running. */
@@ -246,6 +252,7 @@ export class Lease implements AsyncDisposable {
   /** @internal Ends a lease that its keeper has lost. */
   onLost(): void {
     this.#loss = elapsedAtMost(this.#renewedAt, momentOf(this.#args.deps.clock)) < this.ttlMs ? 'early' : 'onTime';
+    this.#wasLostInOutage = this.#loss === 'onTime' || this.isDisconnected || this.#args.deps.state() !== 'connected';
     this.end(this.isDisconnected ? GRACE_EXPIRED : 'it was not renewed in time, or the cluster has removed it');
   }
 

@@ -7,6 +7,7 @@ import { awaitingCallSites } from '../../lib/async-stack.js';
 import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { CloseCalls } from './close-calls.js';
+import { OwnCallbacks } from './own-callbacks.js';
 import { SignalHandlers } from './signal-handlers.js';
 import { stopReason } from './stopping.js';
 
@@ -56,6 +57,7 @@ export function isRecordable(task: Task): boolean {
 
 export class RunningTasks {
   readonly closeCalls = new CloseCalls<Task>();
+  readonly ownCallbacks = new OwnCallbacks();
   readonly #running = new Set<Task>();
   /** The tasks that only start callbacks. */
   readonly #workers = new WeakSet<Task>();
