@@ -5,7 +5,7 @@
  */
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { retryLoop } from '../calls/retry-loop.js';
-import { pause } from '../calls/waiting.js';
+import { orAborted, pause } from '../calls/waiting.js';
 import type { LeaseId } from '../core/ids.js';
 import { CLOCK_DRIFT } from '../core/lease-deadline.js';
 import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorate-error.js';
@@ -110,12 +110,12 @@ export class LeaseRevoker {
     }
   }
 
-  /** Revokes `lease` as soon as that is safe, through an outage of any length. Never rejects. */
-  giveUp(lease: EndedLease): Promise<void> {
+  /** Revokes `lease` as soon as that is safe and `after` has resolved, through an outage of any length. Never rejects. */
+  giveUp(lease: EndedLease, after?: Promise<void>): Promise<void> {
     if (this.#closing.signal.aborted) return Promise.resolve();
     const forget = (): void => void this.#pending.delete(lease);
     // After a permanent error, the lease expires by itself.
-    const work = this.#pending.get(lease) ?? this.#revokeWhenSafe(lease).then(forget, forget);
+    const work = this.#pending.get(lease) ?? this.#revokeWhenSafe(lease, after).then(forget, forget);
     this.#pending.set(lease, work);
     return work;
   }
@@ -126,8 +126,9 @@ export class LeaseRevoker {
     return [...this.#pending.keys()];
   }
 
-  async #revokeWhenSafe(lease: EndedLease): Promise<void> {
+  async #revokeWhenSafe(lease: EndedLease, after: Promise<void> | undefined): Promise<void> {
     const { signal } = this.#closing;
+    if (after !== undefined) await orAborted(after, signal);
     const policy = { signal, retryIf: (error: QuorateError): boolean => error.retryable || isUnavailable(error) };
     if (this.#delayLeft(lease) > 0) {
       await retryLoop(this.#deps, policy, () => this.#empty(lease, { signal }));

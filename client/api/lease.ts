@@ -89,6 +89,9 @@ export class Lease implements AsyncDisposable {
   /** How the keeper has lost the lease: `early` is before its deadline, so the cluster has removed it. */
   #loss: 'early' | 'onTime' | undefined;
   #wasLostInOutage = false;
+  /** The number of finished callbacks whose work is not recorded yet. */
+  #unrecorded = 0;
+  #recorded: Deferred<void> | undefined;
   readonly #outage: OutageGrace | undefined;
   /** Resolves when the state may have changed. Set only while `whenDecided` waits. */
   #changed: Deferred<void> | undefined;
@@ -256,9 +259,25 @@ export class Lease implements AsyncDisposable {
     this.end(this.isDisconnected ? GRACE_EXPIRED : 'it was not renewed in time, or the cluster has removed it');
   }
 
+  /** @internal Makes `giveUp` wait until finished work is recorded. Call the returned function once, afterward. */
+  postponeRevocation(): () => void {
+    this.#unrecorded += 1;
+    return () => {
+      this.#unrecorded -= 1;
+      if (this.#unrecorded > 0) return;
+      this.#recorded?.resolve();
+      this.#recorded = undefined;
+    };
+  }
+
+  /** @internal Resolves when the work that an outage has left unrecorded is recorded. Undefined if there is none. */
+  get recording(): Promise<void> | undefined {
+    return this.#wasLostInOutage && this.#unrecorded > 0 ? (this.#recorded ??= createDeferred()).promise : undefined;
+  }
+
   /** @internal Like `revoke`, but retries until the cluster responds or the client closes. Never rejects. */
   giveUp(): Promise<void> {
-    return this.#args.revoker.giveUp(this.end('it was revoked'));
+    return this.#args.revoker.giveUp(this.end('it was revoked'), this.recording);
   }
 
   /** @internal Revokes a lease without locks and keys while the client closes. If that fails, the lease expires. */

@@ -20,7 +20,7 @@ export interface StoredJob {
   readonly deferrals?: number | undefined;
   /** The sum of the delays that began when every consumer had rejected the job. An outage adds nothing to it. */
   readonly unreadableMs?: number | undefined;
-  /** The errors after a stop that have used no attempt. Clients before 0.7.0 drop this field. */
+  /** The errors after a stop or in an outage that have used no attempt. Clients before 0.7.0 drop this field. */
   readonly stopErrors?: number | undefined;
   /** Set in a dead letter, and for a stored value that is not a job. */
   readonly error?: string | undefined;

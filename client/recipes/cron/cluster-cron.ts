@@ -17,7 +17,7 @@ import type { CronDeps } from './cron-deps.js';
 import { checkUnoccupied } from './ownership.js';
 import { perform } from './perform.js';
 import type { CronRun } from './run.js';
-import type { Spec } from './spec.js';
+import type { LocalOptions, Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
 import { type ClaimArgs, claimDelayMs } from './claim.js';
@@ -30,8 +30,7 @@ export interface RunCoordinator {
 }
 
 export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'> & {
-  readonly stopTimeout: number | undefined;
-  readonly outageGrace: number | undefined;
+  readonly local: LocalOptions;
 };
 
 type ClaimConditions = Pick<ClaimArgs, 'conditions' | 'after'>;
@@ -202,7 +201,7 @@ export class ClusterCron implements AsyncDisposable {
 
   /** Claims the run at `slot`. Resolves with true once the job may start, or false if it must not run here. */
   #take(slot: number, claim: ClaimConditions): Promise<boolean> {
-    const { startWithin, stopTimeout, outageGrace } = this.#policy;
+    const { startWithin, local } = this.#policy;
     const decided = createDeferred<void>();
     this.#decided = decided.promise;
     return new Promise((resolve, reject) => {
@@ -213,8 +212,7 @@ export class ClusterCron implements AsyncDisposable {
         keys: this.#keys,
         name: this.name,
         policy: { ...this.#policy, retries: 0 },
-        stopTimeout,
-        outageGrace,
+        local,
         attempts: [{ slot, attempt: 1 }],
         slot,
         ...claim,

@@ -5,6 +5,8 @@ import { canceled } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError, textOf } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { retryCleanup } from '../runtime/cleanup.js';
+import { detectEarlyReturn } from '../runtime/early-return.js';
+import { recordFinished } from '../runtime/finished-work.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { isLoss, outlastGrace, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
@@ -17,7 +19,7 @@ import type { Attempt } from './schedule-state.js';
 import { Claim, type ClaimArgs, type RunEnd } from './claim.js';
 import { acquireRunLock } from './run-lock.js';
 import { type CronJob, CronRun } from './run.js';
-import type { Spec } from './spec.js';
+import type { LocalOptions, Spec } from './spec.js';
 
 export interface RunArgs extends ClaimArgs {
   readonly name: string;
@@ -29,8 +31,7 @@ export interface RunArgs extends ClaimArgs {
   readonly job: CronJob;
   /** Represents these runs to `client.close`. */
   readonly task: Task;
-  readonly stopTimeout: number | undefined;
-  readonly outageGrace: number | undefined;
+  readonly local: LocalOptions;
   /**
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */
@@ -39,13 +40,13 @@ export interface RunArgs extends ClaimArgs {
   readonly signal: AbortSignal;
 }
 
-const TTL_MS = 10_000;
 const ERROR_LENGTH_MAX = 500;
 
 /** Claims and executes the runs, and resolves when they have ended. Rejects with CANCELED or a permanent error. */
 export async function perform(args: RunArgs): Promise<void> {
   const { deps, attempts, signal, onDecided } = args;
   if (signal.aborted) throw canceled(signal);
+  const { ttl, outageGrace } = args.local;
   const claim = new Claim(args);
   const pending = [...attempts];
   const work = async (use: LeaseUse, late: AbortSignal): Promise<void> => {
@@ -79,7 +80,7 @@ export async function perform(args: RunArgs): Promise<void> {
     }
   };
   await withGrace(deps, signal, (late) =>
-    underSharedLease(deps, { ttl: TTL_MS, outageGrace: args.outageGrace, signal: late }, (use) => work(use, late)),
+    underSharedLease(deps, { ttl, outageGrace, signal: late }, (use) => work(use, late)),
   );
 }
 
@@ -103,6 +104,7 @@ async function performOne(
   if (typeof grant === 'string') end = { state: grant };
   else {
     try {
+      if (policy.overlap !== 'allow') await deps.tasks.ownCallbacks.waitForEarlier(deps, ownerOf(args.name), signal);
       if (use.lease.isInGrace) await outlastGrace(use.lease, signal);
       end = isInTime(attempt) ? await jobEnd(args, attempt, grant, use) : { state: 'missed' };
     } catch (error) {
@@ -114,7 +116,7 @@ async function performOne(
   const unstarted = needsRetry || signal.aborted || use.lease.signal.aborted ? later : [];
   let isRecorded = false;
   try {
-    await withGrace(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either));
+    await recordFinished(use.lease, () => withGrace(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either)));
     isRecorded = true;
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(args, attempt, 'could not record the result', error);
@@ -150,7 +152,7 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant, { lease }: 
 
 /** Settles like the job, but rejects with GRANT_LOST once a stopped job that has a `stopTimeout` loses its lock. */
 async function runJob(
-  { deps, name, job, signal, stopTimeout, task }: RunArgs,
+  { deps, name, job, signal, local: { stopTimeout }, task }: RunArgs,
   attempt: Attempt,
   grant: Grant,
 ): Promise<void> {
@@ -164,9 +166,12 @@ async function runJob(
   });
   const cancelTimeout = enforceStopTimeout(deps, task, grant, { signal, stopTimeout });
   const cancelReport = reportOverrun(deps, grant);
+  const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
   try {
-    const work = runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant)));
+    const work = deps.tasks.ownCallbacks.run(ownerOf(name), grant.heldOn, () => runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant))));
     await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
+    // `node-cron` does not report whether a job has returned or thrown.
+    if (grant.state !== 'lost' && task.external === undefined) onReturned();
   } finally {
     forget();
     cancelTimeout();

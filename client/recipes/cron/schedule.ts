@@ -22,7 +22,7 @@ import { isSame, register } from './registration.js';
 import { slotsInForce } from './rule-change.js';
 import type { ParseRule } from './rule-parser.js';
 import type { CronJob, CronRun } from './run.js';
-import type { Spec } from './spec.js';
+import type { LocalOptions, Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
 import { stopReason } from '../runtime/stopping.js';
@@ -33,8 +33,7 @@ export interface ScheduleArgs {
   readonly spec: Spec;
   readonly parse: ParseRule;
   readonly job: CronJob;
-  readonly stopTimeout: number | undefined;
-  readonly outageGrace: number | undefined;
+  readonly local: LocalOptions;
   /** The record keys of the runs whose job has not returned in this client, including the jobs of closed schedules. */
   readonly executing: Set<string>;
   readonly onClosed: () => void;
@@ -238,7 +237,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
-    const { deps, name, stopTimeout, outageGrace } = this.#args;
+    const { deps, name, local } = this.#args;
     const retries = step.kind === 'run' ? step.retries : [];
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
@@ -283,8 +282,7 @@ export class Schedule implements AsyncDisposable {
             isInTime,
             job,
             task,
-            stopTimeout,
-            outageGrace,
+            local,
             signal,
             onDecided,
           }),

@@ -5,7 +5,6 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
@@ -16,9 +15,8 @@ import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
-import { CRON_OPTIONS, type CronOptions, specFrom } from './spec.js';
+import { CRON_OPTIONS, type CronOptions, localOptionsFrom, specFrom } from './spec.js';
 import { timezoneWarning } from './zone.js';
-import { checkStopTimeout } from '../runtime/stopping.js';
 
 /** One entry in the history of a schedule. */
 export interface PastRun {
@@ -66,6 +64,7 @@ const CLUSTER_CRON_OPTIONS = {
   startWithin: true,
   keep: true,
   stopTimeout: true,
+  ttl: true,
   outageGrace: true,
 } as const;
 
@@ -171,9 +170,8 @@ export class Schedules {
     checkName(name);
     const given = specFrom(options);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
-    const { replace = false, stopTimeout } = options;
-    checkStopTimeout(stopTimeout);
-    const outageGrace = outageGraceOf(options);
+    const { replace = false } = options;
+ const local = localOptionsFrom(options);
     if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
@@ -181,7 +179,7 @@ export class Schedules {
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
     checkOptions(this.#deps, 'client.cron', options, CRON_OPTIONS);
     if (replace) void this.#open.get(name)?.close({ timeout: Infinity });
-    const args = { deps: this.#deps, name, spec, parse, job, stopTimeout, outageGrace, executing: this.#executing };
+    const args = { deps: this.#deps, name, spec, parse, job, local, executing: this.#executing };
     return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));
   }
 
@@ -190,11 +188,8 @@ export class Schedules {
     await loadParser();
     checkName(name);
     checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
-    checkStopTimeout(options.stopTimeout);
-    const policy = {
-      ...specFrom({ ...options, rule: '' }),
-      stopTimeout: options.stopTimeout,
-      outageGrace: outageGraceOf(options),
+const policy = {      ...specFrom({ ...options, rule: '' }),
+      local: localOptionsFrom(options)
     };
     this.#warn(name, timezoneWarning(policy.timezone));
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));

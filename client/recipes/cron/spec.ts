@@ -2,10 +2,11 @@
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
-import { checkInteger } from '../../core/numbers.js';
+import { checkInteger, checkMs } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
-import type { OutageOptions } from '../../core/outage-options.js';
+import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
+import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';
 
@@ -50,6 +51,11 @@ export interface CronOptions extends OutageOptions {
    * and the run counts as failed. It applies only to this instance. Default: Infinity.
    */
   readonly stopTimeout?: number;
+  /**
+   * The TTL of a run's lease in milliseconds, which is how long a dead instance blocks the next run. A run outlasts an
+   * outage of two thirds of it. It applies only to this instance. Default: 10,000.
+   */
+  readonly ttl?: number;
 }
 
 export const CRON_OPTIONS: NamesOf<CronOptions> = {
@@ -65,10 +71,18 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   version: true,
   replace: true,
   stopTimeout: true,
+  ttl: true,
   outageGrace: true,
 };
 
-export type Spec = Required<Omit<CronOptions, 'replace' | 'stopTimeout' | 'outageGrace'>>;
+export type Spec = Required<Omit<CronOptions, 'replace' | keyof LocalOptions>>;
+
+/** The options that apply only to this instance, and are not stored. */
+export interface LocalOptions {
+  readonly ttl: number;
+  readonly stopTimeout: number | undefined;
+  readonly outageGrace: number | undefined;
+}
 
 export interface StoredSpec extends Spec, SpecTiming {
   /**
@@ -89,6 +103,14 @@ export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
 const RETRIES_MAX = 100;
 const RULE_LENGTH_MAX = 1_000;
+const TTL_MS = 10_000;
+
+export function localOptionsFrom(options: Pick<CronOptions, keyof LocalOptions>): LocalOptions {
+  const ttl = options.ttl ?? TTL_MS;
+  checkMs('ttl', ttl);
+  checkStopTimeout(options.stopTimeout);
+  return { ttl, stopTimeout: options.stopTimeout, outageGrace: outageGraceOf(options) };
+}
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */
 export function specFrom(options: Readonly<Record<string, unknown>> | CronOptions): Spec {

@@ -5,7 +5,7 @@ import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft } from '../../calls/waiting.js';
+import { timeLeft, waitAtMost } from '../../calls/waiting.js';
 import {
   CALL_OPTIONS,
   checkOptions,
@@ -17,6 +17,8 @@ import {
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
+import { detectEarlyReturn } from '../runtime/early-return.js';
+import type { AcquireOptions } from '../locks/acquire.js';
 import { WHILE_CROWDED } from '../locks/crowded-wait.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
@@ -29,6 +31,7 @@ import type { Mutex } from '../locks/mutex.js';
 import { type RunDeps, runUnder } from '../locks/run-under.js';
 import { findLossInJson, jsonOrUndefined } from './once-codec.js';
 import type { OnceResults } from './once-results.js';
+import { storeThroughOutage } from './once-store.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
 export interface OnceOptions<Result, Output = Result> extends CallOptions, OutageOptions {
@@ -92,6 +95,11 @@ export async function runOnce<Result>(
   );
   let stored = (await firstRead.catch(throwWithTimeoutReason))?.value;
   let returned: Result | undefined;
+  const { ownCallbacks } = deps.tasks;
+  const work = `the function of ${JSON.stringify(key)}`;
+  const lockOptions = { ...(lockTtl !== undefined && { ttl: lockTtl }), ...(outageGrace !== undefined && { outageGrace }) };
+  /** Resolves when the client has stored the result or given up. It can outlast the call. */
+  let recording: Promise<void> | undefined;
   const body = async (grant: Grant): Promise<void> => {
     stored = grant.entry(key)?.value;
     if (stored !== undefined) return;
@@ -99,19 +107,38 @@ export async function runOnce<Result>(
     grant.releaseOp = (): never => {
       throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
     };
-    returned = await run(grant);
+    const onReturned = detectEarlyReturn(deps.logger, 'a function of client.once', grant.stopSignal);
+    returned = await ownCallbacks.run(work, grant.heldOn, () => run(grant));
     const result = bufferFrom(await values.encode(returned));
     const guarded = deps.txn().require(grant).if(cmp(key).absent());
     const store = guarded.then(put(key, result, { ttl }), release).else(get(key));
+    const isOwner = grant.state === 'held' || grant.state === 'jeopardy';
+    // This is retried for as long as the lock is held.
+    const storing = commitWithRetries(deps, { retryIf: isTransient }, store);
+    if (isOwner) {
+      onReturned();
+      const finished = { key, grant, storing, write: put(key, result, { ttl }), acquire: () => mutex.acquire(lockOptions) };
+      const end = ownCallbacks.begin(work, grant.heldOn);
+      recording = storeThroughOutage(deps, finished).then(end, end);
+    }
     try {
-      // This is retried for as long as the lock is held.
-      const { ok, results } = await commitWithRetries(deps, { retryIf: isTransient }, store);
+      const { ok, results } = await storing;
       stored = ok ? ownCopy(result) : results[0]?.value;
     } catch (error) {
       // The retry of an applied transaction finds the lock gone. This read outlasts the call's timeout and `close`.
       if (grant.wasRemoved) stored = (await read({ timeout: deps.timeoutMs }).catch(() => null))?.value;
       throw error;
     }
+  };
+  const acquire = async (own: AcquireOptions): Promise<Grant> => {
+    const grant = await mutex.acquire(own);
+    if (!ownCallbacks.hasEarlier(work) || grant.entry(key) !== null) return grant;
+    // The earlier call may need the lock to store its result.
+    grant.leave(deps.timeoutMs).catch(() => undefined);
+    // After a stop, the next request rejects with the usual error.
+    await deps.tasks.untilClosing(signal, (until) => waitAtMost(deps.clock, left().timeout ?? Infinity, ownCallbacks.waitForEarlier(deps, work, until)));
+    if ((left().timeout ?? Infinity) <= 0) throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', timeoutReason: 'held', detail: `${work} is still running` });
+    return acquire({ ...own, timeout: Math.max(1, left().timeout ?? Infinity) });
   };
   try {
     const acquiring = {
@@ -122,13 +149,13 @@ export async function runOnce<Result>(
       [WHILE_CROWDED]: onceResults.unlessStored(key, (value) => (stored = value)),
       ...(signal && { signal }),
       ...(stopTimeout !== undefined && { stopTimeout }),
-      ...(lockTtl !== undefined && { ttl: lockTtl }),
-      ...(outageGrace !== undefined && { outageGrace }),
+      ...lockOptions,
     };
     const call = { keys: mutex.keys, body, options: acquiring, isRecorded: true };
-    if (stored === undefined) await runUnder(deps, call, (own) => mutex.acquire(own));
+    if (stored === undefined) await runUnder(deps, call, acquire);
   } catch (error) {
     leave?.();
+    if (recording !== undefined) await waitAtMost(deps.clock, left().timeout ?? Infinity, recording, signal);
     // The result may have been stored just before the lock was lost, or by the next runner.
     if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read(left()).catch(() => null))?.value;
     if (stored === undefined) throw error;

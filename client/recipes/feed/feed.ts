@@ -1,7 +1,7 @@
 /** A watch with a durable cursor. The key `feed/NAME/cursor` also holds back the members' automatic compaction. */
 import { cursorKey, decodeCursor, encodeCursor, isCursor } from '#common/recipes/feed.js';
 import { traceWork } from '../../api/tracing.js';
-import { cmp, get, type Op, put } from '../../api/txn.js';
+import { cmp, get, type Op, type Ownership, put, type Txn } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
@@ -25,7 +25,9 @@ import {
   type WorkDeps,
 } from '../runtime/worker.js';
 import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
+import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
+import { commitWithRetries, isTransient } from '../runtime/retry.js';
 import { outlastGrace } from '../runtime/under-lease.js';
 
 /** Options of `client.feed`. */
@@ -107,6 +109,8 @@ const QUEUE_FULL_PAUSE_MS = 1_000;
 const PROGRESS_MS = 5_000;
 /** The most restarts that a sink may request while its cursor does not advance. */
 const SINK_RESTARTS_MAX = 3;
+/** The most outages under one lease that may fail the function while the cursor does not advance. It may cause them. */
+const INTERRUPTIONS_MAX = 10;
 
 /** The restarts that the sink has requested since its cursor last advanced. */
 interface Restarts {
@@ -191,6 +195,7 @@ class FeedConsumer {
   /** The last revision that is completely processed, or 0 during a snapshot. */
   #cursor = 0;
   #batchSize: number;
+  #interruptions = 0;
   /** The last error of `batch.commit`, if a smaller batch or a later attempt may succeed. */
   #refusal: Error | undefined;
 
@@ -207,6 +212,7 @@ class FeedConsumer {
   async run(): Promise<void> {
     const { deps, signal } = this.#worker;
     const range = { prefix: this.#feed.prefix };
+    await deps.tasks.ownCallbacks.waitForEarlier(deps, this.#work, signal);
     for (;;) {
       try {
         this.#cursor = await this.#load();
@@ -220,6 +226,10 @@ class FeedConsumer {
       }
     }
   }
+
+  get #work(): string {
+ return `the feed ${JSON.stringify(this.#feed.name)}`;
+}
 
   async #load(): Promise<number> {
     const { name, prefix, sinkName } = this.#feed;
@@ -328,12 +338,12 @@ class FeedConsumer {
     assertNotLost(grant);
     if (isSink) await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
     else if (given !== undefined) await this.#call(async () => destination(given));
-    if (cursor > 0) this.#restarts.count = 0;
+    if (cursor > 0) this.#restarts.count = this.#interruptions = 0;
     isOver = true;
-    if (accepted === undefined) await this.#commit(batch, []);
+    if (accepted === undefined) await this.#record(batch, []);
     else if (isSink) {
       const { ops, done } = accepted;
-      await this.#call(() => done.then(() => this.#commit(batch, ops)));
+      await this.#call(() => done.then(() => this.#record(batch, ops)));
     }
     this.#cursor = cursor;
     if (batch.kind === 'events') traceWork('feed.events', name, batch.events.length);
@@ -348,10 +358,11 @@ class FeedConsumer {
 
   /** Calls the function or the sink. Its errors end `consume`, except for those that restart the consumer. */
   async #call<Result>(call: () => Promise<Result>): Promise<Result> {
+    const { deps, lease } = this.#worker;
     try {
-      return await this.#worker.call(call, { isRecorded: true });
+      return await this.#worker.call(() => deps.tasks.ownCallbacks.run(this.#work, lease, call), { isRecorded: true });
     } catch (error) {
-      if (this.#worker.isOutage(error)) throw new Interruption('the cluster is unreachable', { cause: error });
+      if (this.#worker.isOutage(error) && ++this.#interruptions <= INTERRUPTIONS_MAX) throw new Interruption('the cluster is unreachable', { cause: error });
       if (this.#worker.lease.isInGrace) await outlastGrace(this.#worker.lease, this.#worker.signal);
       // An error after the loss of the lock was most likely caused by that loss.
       if (this.#grant.state === 'lost')
@@ -377,20 +388,36 @@ class FeedConsumer {
     if (pending !== undefined) await this.#writeCursor(text, []);
   }
 
+  /** Stores the cursor of a finished batch. Only the old lock proves that no other consumer has begun to repeat the batch. */
+  #record(batch: WatchBatch, ops: Ops): Promise<void> {
+    const { deps, lease } = this.#worker;
+    const recordLate = async (): Promise<void> => {
+      const txn = this.#guarded(checkedByCluster(this.#grant)).then(put(this.#key, this.#textAfter(batch)), ...ops);
+      await commitWithRetries(deps, { retryIf: isTransient }, txn);
+    };
+    return recordFinished(lease, () => this.#commit(batch, ops), recordLate);
+  }
+
+  #textAfter(batch: WatchBatch): string {
+    const { prefix } = this.#feed;
+    return encodeCursor({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursorAfter(batch) > 0, prefix });
+  }
+
+  #guarded(lock: Ownership): Txn {
+    const isUnchanged = cmp(this.#key).modRevision.equals(revision(this.#storedAt));
+    return this.#worker.deps.txn().require(lock).if(isUnchanged);
+  }
+
   async #commit(batch: WatchBatch, ops: Ops): Promise<void> {
-    const { name, prefix } = this.#feed;
+    const { name } = this.#feed;
     const cursor = cursorAfter(batch);
-    const text = encodeCursor({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursor > 0, prefix });
-    await this.#writeCursor(text, ops);
+    await this.#writeCursor(this.#textAfter(batch), ops);
     if (cursor > 0) traceWork('feed.lag', name, Math.max(0, this.#storedAt - 1 - cursor));
   }
 
   async #writeCursor(text: string, ops: Ops): Promise<void> {
     const worker = this.#worker;
-    const guarded = worker.deps
-      .txn()
-      .require(this.#grant)
-      .if(cmp(this.#key).modRevision.equals(revision(this.#storedAt)));
+    const guarded = this.#guarded(this.#grant);
     const result = await this.#send(guarded.then(put(this.#key, text), ...ops).else(get(this.#key)));
     // The key may have this text from an attempt with an unknown outcome.
     const stored = result.ok ? undefined : result.results[0];

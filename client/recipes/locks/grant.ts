@@ -375,6 +375,11 @@ export class Grant implements AsyncDisposable {
     return this.#lease.isInGrace ? this.whenHeld({ signal: this.stopSignal }).then(leave, leave) : leave();
   }
 
+  /** @internal Not named `lease`, because a grant that is passed as the options of a put must not attach the key. */
+  get heldOn(): Lease {
+    return this.#lease;
+  }
+
   /** @internal Whether the lock has `outageGrace`. */
   get outlastsOutage(): boolean {
     return this.#lease.outage !== undefined;

@@ -1,7 +1,7 @@
 /** Runs the job in one slot of a consumer, and stores the outcome. */
 import { REMEMBERED_CONSUMERS_MAX, slotOf, type StoredJob, withConsumer } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
-import type { Op } from '../../api/txn.js';
+import { cmp, type Op } from '../../api/txn.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
 import { type CallbackRun, reportCaught, runObserved } from '../../lib/callback-observer.js';
@@ -9,7 +9,10 @@ import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from '../partitions/assignment.js';
+import { detectEarlyReturn } from '../runtime/early-return.js';
+import { recordFinished } from '../runtime/finished-work.js';
 import { logLateError } from '../runtime/late-errors.js';
+import { commitWithRetries, isTransient } from '../runtime/retry.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { isAbortError } from '../runtime/stopping.js';
 import { outlastGrace } from '../runtime/under-lease.js';
@@ -58,7 +61,7 @@ export interface AttemptDeps<Value> {
 const BACKOFF_MS_MAX = 3_600_000;
 /** After this many deferrals, which take about a minute, only the last attempt still waits for another consumer. */
 const RETRY_DEFERRALS_MAX = 15;
-/** How many errors after a stop use no attempt. The stop may have caused them, or the job may be broken. */
+/** How many errors after a stop or in an outage use no attempt. That event may have caused them, or the job may be broken. */
 const STOP_ERRORS_MAX = 10;
 /** How long the response to a transaction with `ackOp` may arrive after its watch event. */
 const ACK_RESPONSE_MS = 5_000;
@@ -131,6 +134,12 @@ export class Attempt<Value> {
     const { assignment } = this;
     const { worker, store, settings } = this.#deps;
     const { id, failures, losses, stopErrors = 0 } = this.#job;
+    const { logger, tasks } = worker.deps;
+    const work = `the job ${JSON.stringify(id)} of the queue ${JSON.stringify(store.name)}`;
+    if (tasks.ownCallbacks.hasEarlier(work)) {
+      await tasks.ownCallbacks.waitForEarlier(worker.deps, work, assignment.stopSignal);
+      if (assignment.stopSignal.aborted) return this.handBack();
+    }
     while (worker.lease.isInGrace) {
       await outlastGrace(worker.lease, assignment.stopSignal);
       if (assignment.stopSignal.aborted) return this.handBack();
@@ -147,9 +156,14 @@ export class Attempt<Value> {
     // A job that stops its own consumer and then fails must use an attempt, or it would stop every later consumer.
     const task = enclosingTasks().at(-1);
     let isStopped = false;
-    const forget = onAbort(worker.stopSignal, () => (isStopped = enclosingTasks().every((one) => one !== task)));
+    let onReturned: (() => void) | undefined;
+    const forget = onAbort(worker.stopSignal, () => {
+      isStopped = enclosingTasks().every((one) => one !== task);
+      onReturned = detectEarlyReturn(logger, `a job of ${describe().owner}`, assignment.stopSignal);
+    });
+    const run = (): unknown => runObserved(logger, describe, () => settings.run(given));
     try {
-      await this.#supervise(() => runObserved(worker.deps.logger, describe, () => settings.run(given)));
+      await this.#supervise(() => tasks.ownCallbacks.run(work, worker.lease, run));
     } catch (error) {
       if (this.#ack !== 'applied') {
         // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
@@ -157,9 +171,8 @@ export class Attempt<Value> {
         const isInterrupted =
           isAbortError(error, worker.signal) ||
           isAbortError(error, closing) ||
-          worker.isOutage(error) ||
           (isStopped && closing.aborted && isQuorateError(error, 'CLOSED'));
-        const isExcused = isInterrupted || (isStopped && stopErrors < STOP_ERRORS_MAX);
+        const isExcused = isInterrupted || ((isStopped || worker.isOutage(error)) && stopErrors < STOP_ERRORS_MAX);
         if (!isExcused) return this.#fail(error, lacksSpace(error) ? 'noSpace' : 'error');
         logLateError(worker.deps.logger, `the stopped job ${JSON.stringify(id)}`, error);
         return this.handBack(isInterrupted ? this.#job : { ...this.#job, stopErrors: stopErrors + 1 });
@@ -168,8 +181,17 @@ export class Attempt<Value> {
     } finally {
       forget();
     }
-    if (this.#ack === 'applied') assignment.end('the job is acknowledged');
-    else await this.#end(this.#endOp(true));
+    if (this.#ack === 'applied') return assignment.end('the job is acknowledged');
+    if (!assignment.isEnded) onReturned?.();
+    await recordFinished<unknown>(worker.lease, () => this.#end(this.#endOp(true)), () => this.#acknowledgeLate());
+  }
+
+  /** Needs no lease, because a job stays in its slot until a consumer requeues it. Rejects with FENCED after that. */
+  #acknowledgeLate(): Promise<unknown> {
+    const { deps } = this.#deps.worker;
+    // After a rollback of the cluster, another job can have the same token.
+    const isSameJob = cmp(this.#kv.key).value.equals(this.#kv.value);
+    return commitWithRetries(deps, { retryIf: isTransient }, deps.txn().if(isSameJob).then(this.#endOp(true)));
   }
 
   /** Waits for code of the application. Rejects early at `jobTimeout`, or when the job has left the slot. */

@@ -66,11 +66,12 @@ export class QueueConsumer<Value> {
     this.#changes = new ChangeSignal(worker.deps.clock);
   }
 
-  async run(): Promise<void> {
+  /** `lostInOutage` is the consumer's previous lease, if an outage has ended it. */
+  async run(lostInOutage: string | undefined): Promise<void> {
     const worker = this.#worker;
     await worker.send((options) => this.#announce(false, options));
     const consumers = worker.follow({ prefix: this.#store.keys.consumers });
-    void worker.spawn(new QueueUpkeep(worker, this.#store, consumers).run());
+    void worker.spawn(new QueueUpkeep(worker, this.#store, consumers, lostInOutage).run());
     void worker.spawn(this.#rotation.run(consumers));
     void worker.spawn(this.#watchSlots());
     await worker.spawn(worker.repeat(this.#changes, () => this.#startNew()));

@@ -15,11 +15,15 @@ const DUE_JOBS_MAX = BATCH_OPS / 2;
 const DUE_BYTES_MAX = 512 * 1024;
 /** The longest sleep until a due time, in case the members' clock is adjusted meanwhile. */
 const SLEEP_MS_MAX = 60_000;
+/** The longest wait for the other consumers after an outage. A shorter TTL replaces it. */
+const RETURN_MS_MAX = 10_000;
 
 export class QueueUpkeep {
   readonly #worker: Worker;
   readonly #store: QueueStore;
   readonly #consumers: FollowedRange;
+  /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
+  #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
   #isOldest = false;
   /** The revision of the consumer list for which the jobs of dead consumers were last requeued. */
   #recoveredAt = 0;
@@ -27,10 +31,12 @@ export class QueueUpkeep {
   #firstDelayed: string | undefined;
 
   /** `consumers` must have been opened after the worker wrote its own key under `consumers/`. */
-  constructor(worker: Worker, store: QueueStore, consumers: FollowedRange) {
+  constructor(worker: Worker, store: QueueStore, consumers: FollowedRange, lostInOutage: string | undefined) {
     this.#worker = worker;
     this.#store = store;
     this.#consumers = consumers;
+    const waitsUntil = worker.deps.clock.now() + Math.min(worker.lease.ttlMs, RETURN_MS_MAX);
+    if (lostInOutage !== undefined) this.#outage = { ownKey: this.#consumerKey(lostInOutage), waitsUntil };
   }
 
   run(): Promise<never> {
@@ -44,20 +50,28 @@ export class QueueUpkeep {
     if (!this.#isOldest) {
       const isAhead = (kv: KeyValue): boolean =>
         kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
-      if ([...keys.values()].some(isAhead)) return undefined;
+      if ([...keys.values()].some(isAhead)) {
+ this.#outage = undefined;
+ return undefined;
+}
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());
     }
-    if (revision > this.#recoveredAt) await this.#recover();
+    const returnMs = (): number => (this.#outage?.waitsUntil ?? Infinity) - this.#worker.deps.clock.now();
+    if (returnMs() <= 0) {
+      this.#outage = undefined;
+      this.#recoveredAt = 0;
+    }
+    if (revision > this.#recoveredAt) await this.#recover(own.createRevision);
     this.#recoveredAt = revision;
-    if (this.#firstDelayed === undefined) return undefined;
+    if (this.#firstDelayed === undefined) return Math.max(0, returnMs());
     if (!this.#store.knowsTime) await this.#worker.send(this.#store.fetchTime);
     const waitMs = this.#store.dueAt(this.#firstDelayed) - this.#store.now();
     if (waitMs <= 0) await this.#requeueDue(this.#firstDelayed);
-    return Math.min(Math.max(0, waitMs), SLEEP_MS_MAX);
+    return Math.max(0, Math.min(waitMs, returnMs(), SLEEP_MS_MAX));
   }
 
-  async #recover(): Promise<void> {
+  async #recover(joinedAt: number): Promise<void> {
     const worker = this.#worker;
     const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
@@ -65,8 +79,9 @@ export class QueueUpkeep {
     const consumerOf = (key: string): string => this.#consumerKey(key.slice(prefix.length).split('/')[0] ?? '');
     const jobCounts = new Map<string, number>();
     for (const { key } of entries) jobCounts.set(consumerOf(key), (jobCounts.get(consumerOf(key)) ?? 0) + 1);
-    for (const { key } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
+    for (const { key, modRevision } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
       const consumer = consumerOf(key);
+      if (this.#outage !== undefined && consumer !== this.#outage.ownKey && modRevision < joinedAt) continue;
       const active = this.#consumers.keys.has(consumer) ? null : await worker.send((options) => kv.get(key, options));
       if (active === null) continue;
       const job = decodeJob(active);

@@ -1,4 +1,5 @@
 import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '#common/recipes/queue.js';
+import type { Lease } from '../../api/lease.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { addition, cmp, del, get, type Op } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
@@ -192,11 +193,14 @@ export class Queue<Input, Output = Input> {
     const settings = { concurrency, attempts, backoff, stopTimeout, jobTimeout, schemaTimeout, decode, run };
     const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
     let firstLease: string | undefined;
+    let lastLease: Lease | undefined;
     await runWorker(store.deps, spec, (worker) => {
       // A client from `createClient` can start a consumer before it detects etcd.
       if (!store.deps.isExactlyOnce()) throw unsupportedByEtcd('queues');
       firstLease ??= worker.lease.id;
-      return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run();
+      const lostInOutage = lastLease?.wasLostInOutage === true ? lastLease.id : undefined;
+      lastLease = worker.lease;
+      return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run(lostInOutage);
     });
   }
 

@@ -128,10 +128,9 @@ export class Worker {
     if (isAbandoning()) this.warn(stopTimeoutWarning(stopTimeout));
   }
 
-  /** Whether a callback's `error` is due to an outage that this worker outlasts, and not to that of another client. */
+  /** Whether a callback's `error` is due to an outage of this worker's client, and not to that of another client. */
   isOutage(error: unknown): boolean {
     const { deps, lease } = this;
-    if (lease.outage === undefined) return false;
     return (lease.isInGrace || deps.state() !== 'connected') && isUnreachable(deps, error);
   }
 
@@ -259,6 +258,8 @@ async function runPeriods(
         logger.warn(`${name} starts again: ${messageOf(error)}`);
         if (takesOverKeys === true && lease?.signal.aborted === true) replaced = lease;
         else void lease?.giveUp();
+        // The next period would find finished work unrecorded, and repeat it.
+        if (lease?.recording !== undefined) await waitAtMost(clock, Infinity, lease.recording, signal);
         await pause(clock, backoffMs(losses, random), signal).catch(() => undefined);
       }
     }

@@ -1,0 +1,29 @@
+/** Records work whose callback has returned as its owner, even if an outage then ends the lease. */
+import type { Lease } from '../../api/lease.js';
+import type { Ownership } from '../../api/txn.js';
+
+/**
+ * Calls `record`, and `recordLate` if that fails after an outage has ended `lease`. The revocation of the lease waits for
+ * both. The cluster must reject the write of `recordLate` if another process has taken the work.
+ */
+export async function recordFinished<Result>(
+  lease: Lease,
+  record: () => Promise<Result>,
+  recordLate?: () => Promise<Result>,
+): Promise<Result> {
+  const wasOwner = lease.state !== 'lost';
+  const allowRevocation = lease.postponeRevocation();
+  try {
+    return await record();
+  } catch (error) {
+    if (recordLate === undefined || !wasOwner || !lease.wasLostInOutage) throw error;
+    return await recordLate();
+  } finally {
+    allowRevocation();
+  }
+}
+
+/** Lets `txn.require` send the token of a lock that the client has given up, so that only the cluster checks it. */
+export function checkedByCluster({ guards }: Ownership): Ownership {
+  return { guards, assertHeld: () => undefined };
+}
