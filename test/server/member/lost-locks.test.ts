@@ -5,6 +5,7 @@ import { ClusterEvents, EVENTS_MAX, LOCK_EVENTS_MAX } from '../../../server/memb
 import { LostLocks, NAMED_PER_GROUP_MAX } from '../../../server/member/diagnosis/lost-locks.js';
 import { lossCause } from '../../../server/member/diagnosis/loss-cause.js';
 import { GrantStats } from '../../../server/metrics/grant-stats.js';
+import { levelOf } from '../../../server/state/command-level.js';
 import { NOBODY } from '../../../server/state/model/caller.js';
 import type { Command } from '../../../server/state/model/command.js';
 import { type GrantEntry, newEntry } from '../../../server/state/model/grant-entry.js';
@@ -194,4 +195,25 @@ it('the former holders of a lock keep a loss through routine releases and a stor
   expect(holders).toHaveLength(1_001);
   expect(holders[0]).toMatchObject({ metadata: 'client-1', end: 'revoked' });
   expect([2, 4_998].map((id) => stats.formerHolders(`mutex/order-${id}`).length)).toEqual([0, 1]);
+});
+
+it.each([
+  { kind: 'leaseRevoke', id: 1n },
+  { kind: 'grantRelease', attempt: 'a1', to: '' },
+] as const)('isLost in a $kind changes the former holder, but not the state that older members share', (end) => {
+  const run = (last: Command) => {
+    const machine = StateMachine.create({ members: [] });
+    const stats = new GrantStats({ now: () => 0, wallTime: () => 0 });
+    const setup = [1n, 2n].flatMap((id): Command[] => [
+      { kind: 'leaseGrant', id, ttlMs: 1_000 },
+      acquire(`a${id}`, id, { lockDelayMs: 1_000 }),
+    ]);
+    const effects = [...setup, last].map((command) => {
+      const applied = machine.apply(command);
+      stats.applied(lossCause(command, applied, undefined), applied.writes, 0, true);
+      return { ...applied, lostGrants: undefined, level: levelOf(command) };
+    });
+    return { effects, ends: stats.formerHolders('n').map((holder) => holder.end) };
+  };
+  expect(run({ ...end, isLost: true })).toEqual({ effects: run(end).effects, ends: ['expired'] });
 });

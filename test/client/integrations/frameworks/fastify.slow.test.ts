@@ -17,7 +17,7 @@ import {
   type FastifyQuorateOptions,
   type QuorateRouteConfig,
 } from '../../../../client/integrations/fastify/index.js';
-import type { Client } from '../../../../client/index.js';
+import { type Client, isReady } from '../../../../client/index.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import { startServer } from '../../../../server/index.js';
 import type { TestCluster } from '../../../../testing/index.js';
@@ -100,6 +100,23 @@ describe('the Fastify plugin', () => {
     expect((await app.inject('/plain')).body).toBe('ok');
   });
 
+  it('is ready from the first connection until the client closes, with readyInOutage', async () => {
+    cluster.kill('m1');
+    const app = await create({ ...ownClient, connectInBackground: true, readiness: '/ready', readyInOutage: true });
+    const probe = async (): Promise<unknown> => {
+      await cluster.advance(5_000);
+      const response = await app.inject('/ready');
+      return [response.statusCode, response.json().state, isReady(app.quorate)];
+    };
+    expect(await probe()).toEqual([503, 'connecting', false]);
+    cluster.restart('m1');
+    expect(await probe()).toEqual([200, 'connected', true]);
+    cluster.kill('m1');
+    expect(await probe()).toEqual([200, 'reconnecting', true]);
+    await drive(app.quorate.close());
+    expect(await probe()).toEqual([503, 'closed', false]);
+  });
+
   it("passes the client's messages to Fastify's logger as plain text", async () => {
     const app = await drive(create(ownClient));
     await app.quorate.cron('100%s', { rule: '* * * * * *', timezone: 'UTC' }, () => Promise.reject(new Error('%o')));
@@ -139,6 +156,8 @@ describe('the Fastify plugin', () => {
     [{ endpoint: 'a:1' }, 'fastifyQuorate has no option "endpoint"'],
     [{ connectInBackground: 'yes' }, 'connectInBackground must be true or false, not "yes"'],
     [{ connectInBackground: true, connectTimeout: 1 }, 'has no option "connectTimeout"'],
+    [{ readiness: '/ready', readyInOutage: 1 }, 'readyInOutage must be true or false, not 1'],
+    [{ readyInOutage: true }, 'readyInOutage needs a readiness path'],
     [{ readiness: true }, "readiness must be a path such as '/ready', not true"],
     [{ connectTimeout: 60_000 }, "connectTimeout must be below Fastify's pluginTimeout of 10000 ms, not 60000"],
   ])('rejects the invalid options %o', async (options, message) => {

@@ -22,6 +22,7 @@ import {
   EveryInstance,
   LeaderOnly,
   QuorateHealthIndicator,
+  QuorateReadinessIndicator,
   QuorateModule,
   type QuorateModuleOptions,
   WithLock,
@@ -196,6 +197,7 @@ describe('the NestJS module', () => {
     const health = app.get(QuorateHealthIndicator);
     await cluster.advance(60_000);
     expect([health.check(), events]).toEqual([{ quorate: { status: 'down', state: 'connecting' } }, []]);
+    expect(app.get(QuorateReadinessIndicator).check()).toEqual(health.check());
     expect(logged.length).toBeLessThan(5);
     cluster.restart('m1');
     await cluster.advance(5_000);
@@ -247,6 +249,7 @@ describe('the NestJS module', () => {
     failure.catch(() => undefined);
     await cluster.advance(HOUR_MS);
     await expect(failure).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    expect(app.get(QuorateReadinessIndicator).check('q')).toEqual({ q: { status: 'up', state: 'reconnecting' } });
     expect(health.check('locks')).toEqual({ locks: { status: 'down', state: 'reconnecting' } });
     expect(events).toEqual(['leads', 'stops']);
     expect(logged.length).toBeLessThan(20);
