@@ -12,7 +12,7 @@ import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorat
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 import { grantRelease } from '../wire/grant-wire.js';
-import { delayingRevoke, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
+import { delayingRevoke, leaseRevoke, leaseTimeToLive, type RevokeFlags } from '../wire/lease-wire.js';
 import type { Requests } from './requests.js';
 
 export interface RevokerDeps {
@@ -23,7 +23,7 @@ export interface RevokerDeps {
 }
 
 /** A lease that the client no longer renews. */
-export interface EndedLease {
+export interface EndedLease extends Pick<RevokeFlags, 'lost'> {
   readonly id: LeaseId;
   /** The end of the longest lock-delay, on the client's clock. */
   readonly revocableAt: number;
@@ -87,11 +87,11 @@ export class LeaseRevoker {
 
   /** Makes one attempt to revoke `lease`. */
   async revoke(lease: EndedLease, options: CallOptions): Promise<void> {
-    if (this.#delayLeft(lease) <= 0) return this.revokeNow(lease.id, options);
+    if (this.#delayLeft(lease) <= 0) return this.revokeNow(lease.id, options, lease);
     try {
       await Promise.all([
         ...this.#releaseUndelayed(lease, options),
-        this.#deps.caller.call(delayingRevoke(lease.id), options),
+        this.#deps.caller.call(delayingRevoke(lease.id, lease.lost), options),
       ]);
     } catch (error) {
       if (isQuorateError(error, 'LEASE_NOT_FOUND')) return;
@@ -101,10 +101,10 @@ export class LeaseRevoker {
     }
   }
 
-  /** Revokes a lease at once. Also resolves if the lease does not exist. For `onNoDelay`, see `leaseRevoke`. */
-  async revokeNow(id: LeaseId, options: CallOptions, onNoDelay?: () => void): Promise<void> {
+  /** Revokes a lease at once. Also resolves if the lease does not exist. */
+  async revokeNow(id: LeaseId, options: CallOptions, flags: RevokeFlags): Promise<void> {
     try {
-      await this.#deps.caller.call(leaseRevoke(id, onNoDelay), options);
+      await this.#deps.caller.call(leaseRevoke(id, flags), options);
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_NOT_FOUND')) throw error;
     }
@@ -133,7 +133,7 @@ export class LeaseRevoker {
       await retryLoop(this.#deps, policy, () => this.#empty(lease, { signal }));
       await pause(this.#deps.clock, Math.max(0, this.#delayLeft(lease)), signal);
     }
-    const request = { ...leaseRevoke(lease.id), isOptional: true };
+    const request = { ...leaseRevoke(lease.id, lease), isOptional: true };
     await retryLoop(this.#deps, policy, () => this.#deps.caller.call(request, { signal }));
   }
 
@@ -145,8 +145,8 @@ export class LeaseRevoker {
     await Promise.all([...this.#releaseUndelayed(lease, options), this.#deleteKeys(lease.id, options)]);
   }
 
-  #releaseUndelayed({ undelayed }: EndedLease, options: CallOptions): readonly Promise<boolean>[] {
-    return undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, ''), options));
+  #releaseUndelayed({ undelayed, lost }: EndedLease, options: CallOptions): readonly Promise<boolean>[] {
+    return undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, '', lost && { lost }), options));
   }
 
   async #deleteKeys(id: LeaseId, options: CallOptions): Promise<void> {

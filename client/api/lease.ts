@@ -266,6 +266,7 @@ export class Lease implements AsyncDisposable {
     const { leaseKeeper, clock } = this.#args.deps;
     // The locks leave the lease when `signal` aborts, so their delays are recorded first.
     this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.remainingMs, cause };
+    if (this.#loss !== undefined) this.#end = { ...this.#end, lost: true };
     leaseKeeper.release(this.#kept);
     this.#ended.abort(lost(this));
     this.#wake();
@@ -414,7 +415,8 @@ export class Leases {
     if (held?.locks.mayDelay === true) return held.revoke(options);
     const ended = this.#revoker.find(id);
     if (ended !== undefined) return this.#revoker.revoke(ended, options);
-    await this.#revoker.revokeNow(id, options, () => warnOnce(this.#deps.logger, NO_DELAY_WARNING, NO_DELAY_WARNING));
+    const onNoDelay = (): void => warnOnce(this.#deps.logger, NO_DELAY_WARNING, NO_DELAY_WARNING);
+    await this.#revoker.revokeNow(id, options, { onNoDelay });
   }
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */

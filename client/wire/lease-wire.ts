@@ -53,11 +53,17 @@ export function leaseGrant(ttlMs: number, id?: LeaseId, outageGraceMs?: number):
   };
 }
 
-/**
- * Pass `onNoDelay` for another client's lease. The cluster then applies the lock-delays of the lease's holders. If an
- * older member prevents that, the function is called, and the lease is revoked without them.
- */
-export function leaseRevoke(id: LeaseId, onNoDelay?: () => void): Request<{ readonly revision: Revision }> {
+export interface RevokeFlags {
+  /** The lease has expired in this client, so the cluster records its locks as lost instead of released. */
+  readonly lost?: true | undefined;
+  /**
+   * Set for another client's lease. The cluster then applies the lock-delays of the lease's holders. If an older member
+   * prevents that, the function is called, and the lease is revoked without them.
+   */
+  readonly onNoDelay?: (() => void) | undefined;
+}
+
+export function leaseRevoke(id: LeaseId, { lost, onNoDelay }: RevokeFlags = {}): Request<{ readonly revision: Revision }> {
   const forced = onNoDelay && true;
   const build = (): ReturnType<typeof leaseRevoke> => {
     onNoDelay?.();
@@ -66,15 +72,15 @@ export function leaseRevoke(id: LeaseId, onNoDelay?: () => void): Request<{ read
   return {
     kind: 'leaseRevoke',
     isWrite: true,
-    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced }).finish()),
+    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced, lost }).finish()),
     decode: readPut,
     ...(forced && { fallback: { codes: () => ['UNIMPLEMENTED'], isBarrier: () => false, build } }),
   };
 }
 
 /** Revokes a lease and applies the lock-delays of its holders, or else fails with UNIMPLEMENTED. */
-export function delayingRevoke(id: LeaseId): Request<{ readonly revision: Revision }> {
-  const body = bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true }).finish());
+export function delayingRevoke(id: LeaseId, lost?: true): Request<{ readonly revision: Revision }> {
+  const body = bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true, lost }).finish());
   return { kind: 'leaseRevoke', isWrite: true, body, decode: readPut, needsLevel7: true };
 }
 

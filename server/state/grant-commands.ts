@@ -7,6 +7,7 @@ import type {
 } from './model/command.js';
 import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
+import { isHeld } from './model/grant-entry.js';
 import type { CommandResult, Effects } from './model/result.js';
 import { type GrantChanges, NO_GRANT_CHANGES } from './grant/grant-table.js';
 import { limitAtLevel } from '../lib/owners.js';
@@ -19,8 +20,10 @@ export function applyGrant(store: Store, command: GrantCommand, timeMs: number):
     case 'grantAcquire':
       return acquire(store, command, timeMs);
     case 'grantRelease': {
+      const lost = command.isLost && store.grants.find(command.attempt);
       const changes = store.grants.release(command.attempt, command.to, timeMs);
-      return effectsOf({ kind: 'grantRelease', released: changes !== undefined }, changes ?? NO_GRANT_CHANGES);
+      const effects = effectsOf({ kind: 'grantRelease', released: changes !== undefined }, changes ?? NO_GRANT_CHANGES);
+      return lost === undefined || !isHeld(lost) || 'ok' in effects ? effects : { ...effects, lostGrants: [lost] };
     }
     case 'grantForce':
       return effectsOf({ kind: 'grantForce' }, store.grants.force(command.name, command.token, timeMs));

@@ -57,6 +57,7 @@ const SLOW_CAUSES: Readonly<Record<SlowLeader['cause'], string>> = {
 
 const RECORDED_COMMANDS = [
   'grantAcquire',
+  'grantRelease',
   'grantForce',
   'changeAuth',
   'changeAlarm',
@@ -208,7 +209,7 @@ export class EventRecorder extends PeriodicTask {
     const { outcome, writes, isReplay, lostGrants } = applied;
     if (!outcome.ok || isReplay === true) return;
     const isAcquire = command.kind === 'grantAcquire';
-    if (isAcquire && lostGrants === undefined) return;
+    if ((isAcquire || command.kind === 'grantRelease') && lostGrants === undefined) return;
     const origin = { logIndex, user: node.machine.auth.userOf(caller)?.name ?? '' };
     if (command.kind === 'changeMember') this.#memberOrigins.set(command.id, origin);
     if (catchUp.isLate(logIndex)) return;

@@ -12,11 +12,14 @@ export const REST_ATTEMPT_PREFIX = 'rest-';
  * tools of operators do not.
  */
 export function lossCause(
-  { kind }: Command,
+  command: Command,
   { lostGrants = [] }: Applied,
   stamp: Stamp | undefined,
 ): LossCause | undefined {
+  const { kind } = command;
   if (kind === 'leaseExpire') return 'expired';
+  // A new leader restarts every TTL, so after an outage only the client knows that its lease has expired.
+  if ((kind === 'leaseRevoke' || kind === 'grantRelease') && command.isLost === true) return 'expired';
   if (kind === 'grantForce' || (kind === 'grantAcquire' && lostGrants.length > 0)) return 'forced';
   if (kind !== 'leaseRevoke' || stamp !== undefined) return undefined;
   return lostGrants.every(({ attempt }) => attempt.startsWith(REST_ATTEMPT_PREFIX)) ? undefined : 'revoked';

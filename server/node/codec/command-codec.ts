@@ -122,7 +122,7 @@ function toWire(command: Command): WireCommand {
         value: { id: command.id, ttlMs: BigInt(command.ttlMs), ...outageGraceOf(command) },
       };
     case 'leaseRevoke':
-      return { $case: 'leaseRevoke', value: { id: command.id, isForced: command.isForced === true } };
+      return { $case: 'leaseRevoke', value: { id: command.id, isForced: command.isForced === true, isLost: command.isLost } };
     case 'leaseExpire':
       return { $case: 'leaseExpire', value: { term: BigInt(command.term), leases: command.leases.map(grantedToWire) } };
     case 'leaseCheckpoint': {
@@ -147,7 +147,7 @@ function toWire(command: Command): WireCommand {
         value: { wish: acquireRequestToWire(command), mayWait: command.mayWait, steals: command.steals === true },
       };
     case 'grantRelease':
-      return { $case: 'grantRelease', value: { attempt: command.attempt, to: command.to } };
+      return { $case: 'grantRelease', value: { attempt: command.attempt, to: command.to, isLost: command.isLost } };
     case 'grantForce':
       return { $case: 'grantForce', value: { name: bytesFrom(command.name), token: BigInt(command.token) } };
     case 'grantProclaim': {
@@ -190,7 +190,7 @@ function fromWire(command: WireCommand): Command {
         ...outageGraceOf(command.value),
       };
     case 'leaseRevoke':
-      return { kind: 'leaseRevoke', id: command.value.id, ...(command.value.isForced && { isForced: true }) };
+      return { kind: 'leaseRevoke', id: command.value.id, ...(command.value.isForced && { isForced: true }), ...(command.value.isLost && { isLost: true }) };
     case 'leaseExpire':
       return {
         kind: 'leaseExpire',
@@ -215,7 +215,7 @@ function fromWire(command: WireCommand): Command {
     case 'grantAcquire':
       return acquireFromWire(command.value);
     case 'grantRelease':
-      return { kind: 'grantRelease', attempt: command.value.attempt, to: command.value.to };
+      return { kind: 'grantRelease', attempt: command.value.attempt, to: command.value.to, ...(command.value.isLost && { isLost: true }) };
     case 'grantForce': {
       const { name, token } = command.value;
       return { kind: 'grantForce', name: byteStringFrom(name), token: safeInteger(token) };

@@ -51,8 +51,8 @@ export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
   return command;
 }
 
-export function releaseFrom({ attempt, to }: GrantReleaseRequest): GrantReleaseCommand {
-  return { kind: 'grantRelease', attempt: attemptFrom(attempt), to: attemptFrom(to) };
+export function releaseFrom({ attempt, to, lost }: GrantReleaseRequest): GrantReleaseCommand {
+  return { kind: 'grantRelease', attempt: attemptFrom(attempt), to: attemptFrom(to), ...(lost && { isLost: true }) };
 }
 
 export function proclaimFrom({ attempt, token, value }: GrantProclaimRequest): GrantProclaimCommand {

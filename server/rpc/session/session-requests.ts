@@ -230,9 +230,11 @@ export class SessionRequests {
           ttl: operation.value.TTL,
           outageGraceMs: operation.value.outageGraceMs,
         });
-      case 'leaseRevoke':
-        if (operation.value.forced === true) return this.#deps.sessions.forcedRevokeCommand(operation.value.ID);
-        return { kind: 'leaseRevoke', id: operation.value.ID };
+      case 'leaseRevoke': {
+        const { ID: id, forced, lost } = operation.value;
+        const command = forced ? this.#deps.sessions.forcedRevokeCommand(id) : ({ kind: 'leaseRevoke', id } as const);
+        return lost ? { ...command, isLost: true } : command;
+      }
       case 'grantAcquire':
         return acquireFrom(operation.value);
       case 'grantRelease':

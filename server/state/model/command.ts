@@ -186,8 +186,13 @@ export interface LeaseGrantCommand {
   readonly outageGraceMs?: number;
 }
 
+interface LossReport {
+  /** The lease has expired in its client. Older members ignore this field, so it must not affect replicated state. */
+  readonly isLost?: true;
+}
+
 /** Revokes a lease at a client's request. */
-export interface LeaseRevokeCommand {
+export interface LeaseRevokeCommand extends LossReport {
   readonly kind: 'leaseRevoke';
   readonly id: bigint;
   /** The holders on the lease may still be working, so their lock-delays apply. */
@@ -242,7 +247,7 @@ export interface GrantAcquireCommand extends NewRequest {
 }
 
 /** Releases a held lock or cancels a waiting acquire request. */
-export interface GrantReleaseCommand {
+export interface GrantReleaseCommand extends LossReport {
   readonly kind: 'grantRelease';
   readonly attempt: string;
   /** The acquire request ID of a waiter to hand the lock to, ahead of the queue. '' keeps the normal order. */

@@ -181,7 +181,7 @@ export interface Applied<Result extends CommandResult = CommandResult> {
   readonly events: readonly Event[];
   /** The lock names whose holders or waiters changed, sorted. Undefined if there are none. */
   readonly grantNames?: readonly ByteString[] | undefined;
-  /** The holders that the command removed without their release: by force, or by ending their lease. */
+  /** The holders that the command removed by force, by ending their lease, or after their client reported a loss. */
   readonly lostGrants?: readonly GrantEntry[] | undefined;
   /** Records that must be stored in one atomic batch together with the applied index. */
   readonly writes: readonly StateWrite[];
