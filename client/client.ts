@@ -192,8 +192,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * The current state of the connection to the cluster, without a request. A readiness probe can report whether it is
-   * `connected`. A client of etcd has no session to observe, and once it is `connected`, it stays so until it closes.
+   * The current state of the connection to the cluster, without a request. For a readiness probe, use `isReady`.
+   * A client of etcd has no session to observe, and once it is `connected`, it stays so until it closes.
    */
   get state(): ClientState {
     return this.#closing.hasBegun ? 'closed' : this.#deps.state();

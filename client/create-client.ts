@@ -39,7 +39,7 @@ const CREATE_CLIENT_OPTIONS: NamesOf<CreateClientOptions> = { endpoints: true, .
  * @example
  * const client = createClient({ endpoints: '10.0.0.1:2379,10.0.0.2:2379' });
  * await client.cron('cleanup', { rule: '0 3 * * *', timezone: 'UTC' }, cleanUp);
- * const isReady = () => client.state === 'connected';
+ * const readinessStatus = () => (isReady(client) ? 200 : 503);
  */
 export function createClient(options: WithPasswordFile<CreateClientOptions> = {}): Client {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {

@@ -44,6 +44,7 @@ export type {
   UpdateResult,
 } from './api/kv.js';
 export type { GrantOptions, Lease, LeaseGrantOptions, Leases } from './api/lease.js';
+export { isReady } from './api/readiness.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
 export type { Status } from './api/status.js';
 export type { ConnectionTrace, DialReason, ReuseReason } from './core/connection-trace.js';

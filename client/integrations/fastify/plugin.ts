@@ -1,5 +1,6 @@
 import type { FastifyBaseLogger, FastifyInstance, FastifyPluginAsync, RouteOptions } from 'fastify';
 import type { WithPasswordFile } from '../../api/connect-options.js';
+import { isReady } from '../../api/readiness.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import type { Client } from '../../client.js';
 import { invalid } from '../../core/numbers.js';
@@ -13,6 +14,8 @@ import { addRateLimit, type RateCheck, type RateLimitOptions } from './rate-limi
 export interface FastifyQuorateOptions extends ClientSource {
   /** The path of a readiness probe, which responds with 200 while the client is `connected`, else 503. Default: none. */
   readonly readiness?: string;
+  /** Makes the `readiness` probe wait only for the first connection, which is recommended. Default: false. */
+  readonly readyInOutage?: boolean;
 }
 
 /** The route option `config.quorate`. An invalid option throws INVALID_ARGUMENT when the route is declared. */
@@ -33,7 +36,7 @@ const APPLIED = Symbol('quorate applied');
  *
  * @example
  * ```ts
- * await app.register(fastifyQuorate, { endpoints: '127.0.0.1:2379', readiness: '/ready' });
+ * await app.register(fastifyQuorate, { endpoints: '127.0.0.1:2379', readiness: '/ready', readyInOutage: true });
  * app.get('/search', { config: { quorate: { rateLimit: { limit: 10, window: 1_000 } } } }, search);
  * ```
  */
@@ -44,11 +47,14 @@ export const fastifyQuorate: FastifyPluginAsync<WithPasswordFile<FastifyQuorateO
 });
 
 async function register(app: FastifyInstance, options: WithPasswordFile<FastifyQuorateOptions>): Promise<void> {
-  checkOptions(DEFAULT_POLICY, 'fastifyQuorate', options, { ...SOURCE_OPTIONS, readiness: true }, rejectAll);
-  const { readiness, ...source } = options;
+  const names = { ...SOURCE_OPTIONS, readiness: true, readyInOutage: true } as const;
+  checkOptions(DEFAULT_POLICY, 'fastifyQuorate', options, names, rejectAll);
+  const { readiness, readyInOutage = false, ...source } = options;
   if (readiness !== undefined && !(typeof readiness === 'string' && readiness.startsWith('/'))) {
     throw invalid("readiness must be a path such as '/ready'", readiness);
   }
+  if (typeof readyInOutage !== 'boolean') throw invalid('readyInOutage must be true or false', readyInOutage);
+  if (readyInOutage && readiness === undefined) throw invalidArgument('readyInOutage needs a readiness path');
   if (app.hasDecorator('quorate')) throw invalidArgument('fastifyQuorate is already registered');
   const { pluginTimeout = 0 } = app.initialConfig;
   if (pluginTimeout > 0 && (source.connectTimeout ?? 0) >= pluginTimeout) {
@@ -74,7 +80,8 @@ async function register(app: FastifyInstance, options: WithPasswordFile<FastifyQ
   if (readiness === undefined) return;
   app.get(readiness, { logLevel: 'warn' }, (_request, reply) => {
     const { state } = client;
-    void reply.code(state === 'connected' ? 200 : 503).send({ state });
+    const isUp = readyInOutage ? isReady(client) : state === 'connected';
+    void reply.code(isUp ? 200 : 503).send({ state });
   });
 }
 

@@ -1,3 +1,4 @@
+import { isReady } from '../../api/readiness.js';
 import type { ClientState } from '../../calls/caller.js';
 import type { Client } from '../../client.js';
 
@@ -5,7 +6,8 @@ import type { Client } from '../../client.js';
 export type QuorateHealth = Record<string, { readonly status: 'up' | 'down'; readonly state: ClientState }>;
 
 /**
- * Reports whether the client is connected to a cluster that has a leader. `QuorateModule` provides it.
+ * Reports whether the client is connected to a cluster that has a leader. `QuorateModule` provides it. For a
+ * readiness probe, use {@link QuorateReadinessIndicator}.
  *
  * @example
  * ```ts
@@ -24,5 +26,23 @@ export class QuorateHealthIndicator {
   check(key = 'quorate'): QuorateHealth {
     const { state } = this.#client;
     return { [key]: { status: state === 'connected' ? 'up' : 'down', state } };
+  }
+}
+
+/**
+ * A health indicator for readiness probes. It is `up` from the client's first connection until the client closes, also
+ * in an outage of the cluster. `QuorateModule` provides it.
+ */
+export class QuorateReadinessIndicator {
+  readonly #client: Client;
+
+  /** @internal */
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  /** Returns the status under `key` (default: `quorate`). It sends no request and never throws. */
+  check(key = 'quorate'): QuorateHealth {
+    return { [key]: { status: isReady(this.#client) ? 'up' : 'down', state: this.#client.state } };
   }
 }

@@ -8,7 +8,7 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
-import { QuorateHealthIndicator } from './health.js';
+import { QuorateHealthIndicator, QuorateReadinessIndicator } from './health.js';
 import { Jobs } from './jobs.js';
 import { nestLogger } from './logger.js';
 
@@ -38,7 +38,7 @@ const SHUTDOWN_MS = 5_000;
 const OPTIONS = Symbol('QuorateModuleOptions');
 
 /**
- * A global module that provides the `Client` and the {@link QuorateHealthIndicator}, and runs the application's
+ * A global module that provides the `Client` and the health indicators, and runs the application's
  * `@ClusterCron`, `@LeaderOnly` and `@EveryInstance` methods. Import it once, in the root module.
  *
  * Jobs start after all other `onApplicationBootstrap` hooks, and stop before the first `onModuleDestroy` hook. The
@@ -101,13 +101,13 @@ export class QuorateModule {
         },
         // A test that overrides this provider opens no connection.
         { provide: Client, inject: [Connection], useFactory: (connection: Connection) => connection.open() },
-        {
-          provide: QuorateHealthIndicator,
+        ...[QuorateHealthIndicator, QuorateReadinessIndicator].map((Indicator) => ({
+          provide: Indicator,
           inject: [Client],
-          useFactory: (client: Client) => new QuorateHealthIndicator(client),
-        },
+          useFactory: (client: Client) => new Indicator(client),
+        })),
       ],
-      exports: [Client, QuorateHealthIndicator, Connection],
+      exports: [Client, QuorateHealthIndicator, QuorateReadinessIndicator, Connection],
     };
   }
 }
