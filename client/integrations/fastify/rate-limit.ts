@@ -5,6 +5,7 @@ import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../cor
 import type { RateDecision, RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
 import { computeDigest } from '../digest.js';
 import { HttpError } from '../http-error.js';
+import { PermitSource } from '../permit-source.js';
 import { identifyCaller, formatRoute, setRetryAfter, unavailable } from './http.js';
 import { callerNetwork } from './network.js';
 
@@ -19,7 +20,7 @@ export interface RateLimitOptions extends RateLimiterOptions {
   readonly scope?: (request: FastifyRequest) => string;
   /** Routes with the same name share one limit, and need the same `limit` and `window`. Default: a limit per route. */
   readonly name?: string;
-  /** How many ms a request waits for the cluster. Default: 1,000. */
+  /** How many ms a request waits for the cluster; with `allow`, only until the first timeout of an outage. Default: 1,000. */
   readonly timeout?: number;
   /** If the cluster is unreachable, `reject` responds with 503 and `allow` runs the handler. Default: `reject`. */
   readonly whenUnavailable?: 'reject' | 'allow';
@@ -54,11 +55,12 @@ export function addRateLimit(client: Client, route: RouteOptions, options: RateL
     throw invalid("whenUnavailable must be 'reject' or 'allow'", whenUnavailable);
   }
   if (hook !== 'onRequest' && hook !== 'preHandler') throw invalid("hook must be 'onRequest' or 'preHandler'", hook);
+  const permits = new PermitSource(client, timeout);
   const check = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
     const id = computeDigest(name ?? formatRoute(request), identifyCaller('rateLimit.scope', scope, request));
     let decision: RateDecision;
     try {
-      decision = await client.rateLimiter(`http/${id}`, { limit, window }).take(1, { timeout });
+      decision = await permits.take(client.rateLimiter(`http/${id}`, { limit, window }), whenUnavailable === 'allow');
     } catch (error) {
       if (whenUnavailable === 'reject') throw unavailable(reply, error);
       return request.log.warn({ err: error }, 'the rate limit is unavailable, so the request is allowed');

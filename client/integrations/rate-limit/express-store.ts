@@ -12,6 +12,7 @@ export interface ExpressRateLimitStore {
     readonly windowMs: number;
     readonly skipFailedRequests?: boolean;
     readonly skipSuccessfulRequests?: boolean;
+    readonly passOnStoreError?: boolean | undefined;
   }): void;
   /** Counts one request. */
   increment(key: string): Promise<{ totalHits: number; resetTime: Date }>;
@@ -42,7 +43,7 @@ export function expressRateLimitStore(client: Client, options: RateLimitStoreOpt
     },
     async increment(key) {
       // The middleware only logs an error of `init`, so each request checks the settings again.
-      const { current, ttl } = await counter.hit([key], parseSettings(received, users));
+      const { current, ttl } = await counter.hit([key], parseSettings(received, users), received?.passOnStoreError);
       return { totalHits: current, resetTime: new Date(Date.now() + ttl) };
     },
     decrement() {

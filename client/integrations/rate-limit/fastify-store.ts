@@ -21,6 +21,7 @@ interface Settings {
   readonly ban?: number;
   readonly continueExceeding?: boolean;
   readonly exponentialBackoff?: boolean;
+  readonly skipOnError?: boolean;
   readonly groupId?: string;
   readonly routeInfo?: { readonly method?: string | string[]; readonly url?: string };
 }
@@ -40,6 +41,7 @@ export function fastifyRateLimitStore(
   const counter = new HitCounter('fastifyRateLimitStore', client, options);
   return class Store implements FastifyRateLimitStore {
     readonly #scope: string;
+    readonly #failsOpen: boolean;
 
     constructor(settings: Settings) {
       const { max, timeWindow, ban = 0 } = settings;
@@ -48,10 +50,11 @@ export function fastifyRateLimitStore(
       if (settings.exponentialBackoff) throw unsupported('exponentialBackoff');
       if ('timeWindow' in settings && typeof timeWindow !== 'function') parseRule(max, timeWindow);
       this.#scope = formatScope(settings);
+      this.#failsOpen = settings.skipOnError ?? false;
     }
 
     incr(key: string, done: (error: Error | null, hits?: Hits) => void, window: number, limit: number): void {
-      const count = async (): Promise<Hits> => counter.hit([this.#scope, key], parseRule(limit, window));
+      const count = async (): Promise<Hits> => counter.hit([this.#scope, key], parseRule(limit, window), this.#failsOpen);
       count().then((hits) => done(null, hits), done);
     }
 

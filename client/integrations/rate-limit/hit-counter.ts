@@ -6,6 +6,7 @@ import { QuorateError } from '../../core/quorate-error.js';
 import { COUNT_ONLY, LIMIT_MAX, WINDOW_MS_MAX, WINDOW_MS_MIN } from '../../recipes/data/rate-limiter.js';
 import { computeDigest } from '../digest.js';
 import { unavailableError } from '../http-error.js';
+import { PermitSource } from '../permit-source.js';
 
 /** Options of `expressRateLimitStore` and `fastifyRateLimitStore`. */
 export interface RateLimitStoreOptions {
@@ -34,7 +35,7 @@ const TIMEOUT_MS = 1_000;
 export class HitCounter {
   readonly #client: Client;
   readonly #name: string;
-  readonly #timeout: number;
+  readonly #permits: PermitSource;
 
   constructor(factory: string, client: Client, options: RateLimitStoreOptions) {
     if (typeof client?.rateLimiter !== 'function') throw invalid(`${factory} needs a connected client`, client);
@@ -45,12 +46,13 @@ export class HitCounter {
     if (!client.isExactlyOnce) throw new QuorateError('UNSUPPORTED', { detail: `${factory} does not work on etcd` });
     this.#client = client;
     this.#name = options.name;
-    this.#timeout = options.timeout ?? TIMEOUT_MS;
-    checkMs('timeout', this.#timeout);
+    const timeout = options.timeout ?? TIMEOUT_MS;
+    checkMs('timeout', timeout);
+    this.#permits = new PermitSource(client, timeout);
   }
 
-  /** Counts one request. */
-  async hit(key: readonly unknown[], rule: Rule): Promise<Hits> {
+  /** Counts one request. `failsOpen` is whether the middleware serves the request after an error. */
+  async hit(key: readonly unknown[], rule: Rule, failsOpen = false): Promise<Hits> {
     const { limit, window, isCountOnly } = rule;
     // The middleware's decision does not depend on the count in these cases.
     if (limit < 1 || limit === Infinity || window <= 0) return { current: 1, ttl: Math.max(0, window) };
@@ -60,7 +62,7 @@ export class HitCounter {
     const options = { limit: permits, window: window * windows, ...(isCountOnly && { [COUNT_ONLY]: true }) };
     const limiter = this.#client.rateLimiter(`http/${computeDigest(this.#name, key)}`, options);
     try {
-      const { ok, remaining, resetAfter, retryAfter } = await limiter.take(1, { timeout: this.#timeout });
+      const { ok, remaining, resetAfter, retryAfter } = await this.#permits.take(limiter, failsOpen);
       if (!ok) return { current: Math.min(limit, LIMIT_MAX) + 1, ttl: retryAfter };
       return { current: Math.ceil((permits - remaining) / windows), ttl: resetAfter };
     } catch (cause) {
