@@ -116,7 +116,9 @@ async function performOne(
   const unstarted = needsRetry || signal.aborted || use.lease.signal.aborted ? later : [];
   let isRecorded = false;
   try {
-    await recordFinished(use.lease, () => withGrace(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either)));
+    await recordFinished(use.lease, () =>
+      withGrace(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either)),
+    );
     isRecorded = true;
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(args, attempt, 'could not record the result', error);
@@ -168,7 +170,9 @@ async function runJob(
   const cancelReport = reportOverrun(deps, grant);
   const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
   try {
-    const work = deps.tasks.ownCallbacks.run(ownerOf(name), grant.heldOn, () => runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant))));
+    const work = deps.tasks.ownCallbacks.run(ownerOf(name), grant.heldOn, () =>
+      runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant))),
+    );
     await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
     // `node-cron` does not report whether a job has returned or thrown.
     if (grant.state !== 'lost' && task.external === undefined) onReturned();

@@ -26,7 +26,11 @@ export async function storeThroughOutage(deps: RecipeDeps, run: FinishedRun): Pr
     return commitWithRetries(deps, { retryIf: isTransient }, txn);
   };
   try {
-    await recordFinished(grant.heldOn, () => storing, () => storeUnder(grant));
+    await recordFinished(
+      grant.heldOn,
+      () => storing,
+      () => storeUnder(grant),
+    );
   } catch (error) {
     if (!grant.heldOn.wasLostInOutage || !isQuorateError(error, 'FENCED')) throw error;
     const next = await acquire();

@@ -97,7 +97,10 @@ export async function runOnce<Result>(
   let returned: Result | undefined;
   const { ownCallbacks } = deps.tasks;
   const work = `the function of ${JSON.stringify(key)}`;
-  const lockOptions = { ...(lockTtl !== undefined && { ttl: lockTtl }), ...(outageGrace !== undefined && { outageGrace }) };
+  const lockOptions = {
+    ...(lockTtl !== undefined && { ttl: lockTtl }),
+    ...(outageGrace !== undefined && { outageGrace }),
+  };
   /** Resolves when the client has stored the result or given up. It can outlast the call. */
   let recording: Promise<void> | undefined;
   const body = async (grant: Grant): Promise<void> => {
@@ -117,7 +120,13 @@ export async function runOnce<Result>(
     const storing = commitWithRetries(deps, { retryIf: isTransient }, store);
     if (isOwner) {
       onReturned();
-      const finished = { key, grant, storing, write: put(key, result, { ttl }), acquire: () => mutex.acquire(lockOptions) };
+      const finished = {
+        key,
+        grant,
+        storing,
+        write: put(key, result, { ttl }),
+        acquire: () => mutex.acquire(lockOptions),
+      };
       const end = ownCallbacks.begin(work, grant.heldOn);
       recording = storeThroughOutage(deps, finished).then(end, end);
     }
@@ -136,8 +145,15 @@ export async function runOnce<Result>(
     // The earlier call may need the lock to store its result.
     grant.leave(deps.timeoutMs).catch(() => undefined);
     // After a stop, the next request rejects with the usual error.
-    await deps.tasks.untilClosing(signal, (until) => waitAtMost(deps.clock, left().timeout ?? Infinity, ownCallbacks.waitForEarlier(deps, work, until)));
-    if ((left().timeout ?? Infinity) <= 0) throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', timeoutReason: 'held', detail: `${work} is still running` });
+    await deps.tasks.untilClosing(signal, (until) =>
+      waitAtMost(deps.clock, left().timeout ?? Infinity, ownCallbacks.waitForEarlier(deps, work, until)),
+    );
+    if ((left().timeout ?? Infinity) <= 0)
+      throw new QuorateError('DEADLINE_EXCEEDED', {
+        outcome: 'notApplied',
+        timeoutReason: 'held',
+        detail: `${work} is still running`,
+      });
     return acquire({ ...own, timeout: Math.max(1, left().timeout ?? Infinity) });
   };
   try {

@@ -228,8 +228,8 @@ class FeedConsumer {
   }
 
   get #work(): string {
- return `the feed ${JSON.stringify(this.#feed.name)}`;
-}
+    return `the feed ${JSON.stringify(this.#feed.name)}`;
+  }
 
   async #load(): Promise<number> {
     const { name, prefix, sinkName } = this.#feed;
@@ -362,7 +362,8 @@ class FeedConsumer {
     try {
       return await this.#worker.call(() => deps.tasks.ownCallbacks.run(this.#work, lease, call), { isRecorded: true });
     } catch (error) {
-      if (this.#worker.isOutage(error) && ++this.#interruptions <= INTERRUPTIONS_MAX) throw new Interruption('the cluster is unreachable', { cause: error });
+      if (this.#worker.isOutage(error) && ++this.#interruptions <= INTERRUPTIONS_MAX)
+        throw new Interruption('the cluster is unreachable', { cause: error });
       if (this.#worker.lease.isInGrace) await outlastGrace(this.#worker.lease, this.#worker.signal);
       // An error after the loss of the lock was most likely caused by that loss.
       if (this.#grant.state === 'lost')
@@ -400,7 +401,11 @@ class FeedConsumer {
 
   #textAfter(batch: WatchBatch): string {
     const { prefix } = this.#feed;
-    return encodeCursor({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursorAfter(batch) > 0, prefix });
+    return encodeCursor({
+      revision: batch.kind === 'resync' ? 0 : batch.revision,
+      synced: cursorAfter(batch) > 0,
+      prefix,
+    });
   }
 
   #guarded(lock: Ownership): Txn {

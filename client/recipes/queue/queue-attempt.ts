@@ -183,7 +183,11 @@ export class Attempt<Value> {
     }
     if (this.#ack === 'applied') return assignment.end('the job is acknowledged');
     if (!assignment.isEnded) onReturned?.();
-    await recordFinished<unknown>(worker.lease, () => this.#end(this.#endOp(true)), () => this.#acknowledgeLate());
+    await recordFinished<unknown>(
+      worker.lease,
+      () => this.#end(this.#endOp(true)),
+      () => this.#acknowledgeLate(),
+    );
   }
 
   /** Needs no lease, because a job stays in its slot until a consumer requeues it. Rejects with FENCED after that. */

@@ -51,9 +51,9 @@ export class QueueUpkeep {
       const isAhead = (kv: KeyValue): boolean =>
         kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
       if ([...keys.values()].some(isAhead)) {
- this.#outage = undefined;
- return undefined;
-}
+        this.#outage = undefined;
+        return undefined;
+      }
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());
     }

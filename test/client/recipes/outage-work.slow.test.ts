@@ -10,8 +10,10 @@ type Start = (client: Client, body: (handle: Handle) => Promise<void>) => Promis
 
 const value = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
 const queueOf = (client: Client) => client.queue('work', { value });
-const cronWith = (options: Partial<CronOptions>): Start => (client, body) =>
-  client.cron('work', { rule: '9 0 * * * *', timezone: 'UTC', ...options }, body);
+const cronWith =
+  (options: Partial<CronOptions>): Start =>
+  (client, body) =>
+    client.cron('work', { rule: '9 0 * * * *', timezone: 'UTC', ...options }, body);
 
 const recipes = {
   job: async (client, body) => {
@@ -21,7 +23,8 @@ const recipes = {
   // The second call waits for the lock.
   once: (client, body) => Promise.all([client.once('work', body), client.once('work', body)]),
   cron: cronWith({ retries: 1 }),
-  feed: (client, body) => client.feed('work', { prefix: 'data/' }).consume((batch) => batch.kind === 'synced' && body(batch)),
+  feed: (client, body) =>
+    client.feed('work', { prefix: 'data/' }).consume((batch) => batch.kind === 'synced' && body(batch)),
 } satisfies Record<string, Start>;
 
 /** Each function begins an outage, and returns a function that ends it. */
@@ -111,28 +114,33 @@ describe('finished work that another process has taken', () => {
     recipes[name](other, hold).catch(() => undefined);
     const { signal } = await cluster.advanceUntil(taken.promise);
     const read = async () =>
-      (await other.kv.list({ prefix: '' })).entries.filter(({ lease }) => lease === undefined).map((kv) => kv.modRevision);
+      (await other.kv.list({ prefix: '' })).entries
+        .filter(({ lease }) => lease === undefined)
+        .map((kv) => kv.modRevision);
     const before = await read();
     mend();
     await cluster.advance(45_000);
     expect([await read(), signal.aborted]).toEqual([before, false]);
   });
 
-  it.each([true, false])('the first consumer to return waits one TTL for a job (its owner returns: %s)', async (returns) => {
-    const { cluster, client, other, calls, finish, join } = await begin(recipes.job);
-    join(other);
-    await cluster.advance(1_000);
-    cluster.isolate(client);
-    cluster.isolate(other);
-    finish.resolve();
-    await cluster.advance(15_000);
-    cluster.heal();
-    cluster.isolate(client);
-    await cluster.advance(5_000);
-    if (returns) cluster.heal();
-    await cluster.advance(15_000);
-    expect(calls).toHaveLength(returns ? 1 : 2);
-  });
+  it.each([true, false])(
+    'the first consumer to return waits one TTL for a job (its owner returns: %s)',
+    async (returns) => {
+      const { cluster, client, other, calls, finish, join } = await begin(recipes.job);
+      join(other);
+      await cluster.advance(1_000);
+      cluster.isolate(client);
+      cluster.isolate(other);
+      finish.resolve();
+      await cluster.advance(15_000);
+      cluster.heal();
+      cluster.isolate(client);
+      await cluster.advance(5_000);
+      if (returns) cluster.heal();
+      await cluster.advance(15_000);
+      expect(calls).toHaveLength(returns ? 1 : 2);
+    },
+  );
 });
 
 it.each(Object.entries({ job: recipes.job, once: recipes.once, cron: cronWith({ rule: '*/3 * * * * *' }) }))(
@@ -154,7 +162,10 @@ it('once keeps its timeout while it waits for its own earlier function', async (
   const mend = outages.restart(cluster);
   await cluster.advance(15_000);
   mend();
-  const error = await errorOf(cluster, client.once('work', () => 1, { timeout: 15_000 }));
+  const error = await errorOf(
+    cluster,
+    client.once('work', () => 1, { timeout: 15_000 }),
+  );
   expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied', timeoutReason: 'held' });
 });
 
