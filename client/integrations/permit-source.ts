@@ -43,7 +43,7 @@ export class PermitSource {
   }
 
   #resetWhenConnected(): void {
-    if (this.#isDisconnected) this.#client.clock.setTimer(() => this.#resetWhenConnected(), POLL_MS);
+    if (this.#isDisconnected) this.#client.clock.setTimer(() => this.#resetWhenConnected(), POLL_MS, { unref: true });
     else this.#failure = undefined;
   }
 }

@@ -257,7 +257,7 @@ export const recipes: Readonly<Record<string, Recipe>> = {
     await writer.client.kv.put('settings/a', '1');
     const mirror = await caller.client.mirror('settings/', { value });
     const config = await caller.client.config('settings/a', value, { default: 0 });
-    const read = (): unknown => [mirror.get('settings/a'), config.value, mirror.stale, config.stale];
+    const read = (): unknown => [mirror.get('a'), config.value, mirror.stale, config.stale];
     const late = began.then(() => caller.sleep(ms - 100));
     const during = late.then(read);
     writer.keep(late.then(() => writer.client.kv.put('settings/a', '2', { timeout: 2 * TTL_MS })));
