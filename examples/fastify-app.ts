@@ -9,7 +9,13 @@ import { fastifyQuorate } from 'quorate/fastify';
 const me = process.argv[2] ?? `instance ${process.pid}`;
 const app = fastify({ logger: { level: 'warn' } });
 const endpoints = process.env['QUORATE_ENDPOINTS'] ?? '127.0.0.1:2379';
-await app.register(fastifyQuorate, { endpoints, name: me, connectInBackground: true, readiness: '/ready', readyInOutage: true });
+await app.register(fastifyQuorate, {
+  endpoints,
+  name: me,
+  connectInBackground: true,
+  readiness: '/ready',
+  readyInOutage: true,
+});
 
 // A real API authenticates the customer.
 const scope = (request: FastifyRequest): string => (request.params as { customer: string }).customer;

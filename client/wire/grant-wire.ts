@@ -203,7 +203,11 @@ export interface ReleaseFlags {
 }
 
 /** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */
-export function grantRelease(attempt: string, to = '', flags?: ReleaseFlags | { readonly lost: true }): Request<boolean> {
+export function grantRelease(
+  attempt: string,
+  to = '',
+  flags?: ReleaseFlags | { readonly lost: true },
+): Request<boolean> {
   return {
     kind: 'grantRelease',
     isWrite: true,

@@ -63,7 +63,10 @@ export interface RevokeFlags {
   readonly onNoDelay?: (() => void) | undefined;
 }
 
-export function leaseRevoke(id: LeaseId, { lost, onNoDelay }: RevokeFlags = {}): Request<{ readonly revision: Revision }> {
+export function leaseRevoke(
+  id: LeaseId,
+  { lost, onNoDelay }: RevokeFlags = {},
+): Request<{ readonly revision: Revision }> {
   const forced = onNoDelay && true;
   const build = (): ReturnType<typeof leaseRevoke> => {
     onNoDelay?.();

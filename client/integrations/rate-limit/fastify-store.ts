@@ -54,7 +54,8 @@ export function fastifyRateLimitStore(
     }
 
     incr(key: string, done: (error: Error | null, hits?: Hits) => void, window: number, limit: number): void {
-      const count = async (): Promise<Hits> => counter.hit([this.#scope, key], parseRule(limit, window), this.#failsOpen);
+      const count = async (): Promise<Hits> =>
+        counter.hit([this.#scope, key], parseRule(limit, window), this.#failsOpen);
       count().then((hits) => done(null, hits), done);
     }
 

@@ -63,7 +63,14 @@ export interface LeaseRevokeRequest {
    * Quorate extension for session streams: the lease belongs to another client, so the lock-delays of its holders apply.
    * The LeaseRevoke RPC always assumes that.
    */
-  forced?: boolean | undefined;
+  forced?:
+    | boolean
+    | undefined;
+  /**
+   * Quorate extension for session streams: the lease has expired in its client, so events report its locks as lost.
+   * Members before 0.7.0 ignore it.
+   */
+  lost?: boolean | undefined;
 }
 
 /** Confirms that the lease and its keys were deleted. */
@@ -375,7 +382,7 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
 };
 
 function createBaseLeaseRevokeRequest(): LeaseRevokeRequest {
-  return { ID: 0n, forced: undefined };
+  return { ID: 0n, forced: undefined, lost: undefined };
 }
 
 export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
@@ -388,6 +395,9 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     }
     if (message.forced !== undefined) {
       writer.uint32(8000).bool(message.forced);
+    }
+    if (message.lost !== undefined) {
+      writer.uint32(8008).bool(message.lost);
     }
     return writer;
   },
@@ -421,6 +431,14 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
             message.forced = reader.bool();
             continue;
           }
+          case 1001: {
+            if (tag !== 8008) {
+              break;
+            }
+
+            message.lost = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -440,6 +458,7 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     const message = createBaseLeaseRevokeRequest();
     message.ID = (object.ID !== undefined && object.ID !== null) ? BigInt(object.ID) : 0n;
     message.forced = object.forced ?? undefined;
+    message.lost = object.lost ?? undefined;
     return message;
   },
 };

@@ -122,7 +122,10 @@ function toWire(command: Command): WireCommand {
         value: { id: command.id, ttlMs: BigInt(command.ttlMs), ...outageGraceOf(command) },
       };
     case 'leaseRevoke':
-      return { $case: 'leaseRevoke', value: { id: command.id, isForced: command.isForced === true, isLost: command.isLost } };
+      return {
+        $case: 'leaseRevoke',
+        value: { id: command.id, isForced: command.isForced === true, isLost: command.isLost },
+      };
     case 'leaseExpire':
       return { $case: 'leaseExpire', value: { term: BigInt(command.term), leases: command.leases.map(grantedToWire) } };
     case 'leaseCheckpoint': {
@@ -190,7 +193,12 @@ function fromWire(command: WireCommand): Command {
         ...outageGraceOf(command.value),
       };
     case 'leaseRevoke':
-      return { kind: 'leaseRevoke', id: command.value.id, ...(command.value.isForced && { isForced: true }), ...(command.value.isLost && { isLost: true }) };
+      return {
+        kind: 'leaseRevoke',
+        id: command.value.id,
+        ...(command.value.isForced && { isForced: true }),
+        ...(command.value.isLost && { isLost: true }),
+      };
     case 'leaseExpire':
       return {
         kind: 'leaseExpire',
@@ -215,7 +223,12 @@ function fromWire(command: WireCommand): Command {
     case 'grantAcquire':
       return acquireFromWire(command.value);
     case 'grantRelease':
-      return { kind: 'grantRelease', attempt: command.value.attempt, to: command.value.to, ...(command.value.isLost && { isLost: true }) };
+      return {
+        kind: 'grantRelease',
+        attempt: command.value.attempt,
+        to: command.value.to,
+        ...(command.value.isLost && { isLost: true }),
+      };
     case 'grantForce': {
       const { name, token } = command.value;
       return { kind: 'grantForce', name: byteStringFrom(name), token: safeInteger(token) };

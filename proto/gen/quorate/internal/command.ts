@@ -569,6 +569,8 @@ export interface LeaseRevokeCommand {
   id: bigint;
   /** The holders on the lease may still be working, so their lock-delays apply. Requires feature level 7. */
   isForced: boolean;
+  /** The lease has expired in its client. It affects only events and metrics, so it needs no feature level. */
+  isLost?: boolean | undefined;
 }
 
 /** Deletes leases that have expired by the leader's clock. Each lease's keys are deleted in a separate revision. */
@@ -671,6 +673,8 @@ export interface GrantReleaseCommand {
   attempt: string;
   /** The ID of a waiting acquire request to move to the front of the queue. Empty for the normal queue order. */
   to: string;
+  /** The lease has expired in its client. It affects only events and metrics, so it needs no feature level. */
+  isLost?: boolean | undefined;
 }
 
 /** Forcibly releases a lock, semaphore permit or leadership at an operator's request. */
@@ -3415,7 +3419,7 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
 };
 
 function createBaseLeaseRevokeCommand(): LeaseRevokeCommand {
-  return { id: 0n, isForced: false };
+  return { id: 0n, isForced: false, isLost: undefined };
 }
 
 export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
@@ -3428,6 +3432,9 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     }
     if (message.isForced !== false) {
       writer.uint32(16).bool(message.isForced);
+    }
+    if (message.isLost !== undefined) {
+      writer.uint32(24).bool(message.isLost);
     }
     return writer;
   },
@@ -3461,6 +3468,14 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
             message.isForced = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isLost = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3480,6 +3495,7 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     const message = createBaseLeaseRevokeCommand();
     message.id = (object.id !== undefined && object.id !== null) ? BigInt(object.id) : 0n;
     message.isForced = object.isForced ?? false;
+    message.isLost = object.isLost ?? undefined;
     return message;
   },
 };
@@ -4260,7 +4276,7 @@ export const GrantWish: MessageFns<GrantWish> = {
 };
 
 function createBaseGrantReleaseCommand(): GrantReleaseCommand {
-  return { attempt: "", to: "" };
+  return { attempt: "", to: "", isLost: undefined };
 }
 
 export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
@@ -4270,6 +4286,9 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
     }
     if (message.to !== "") {
       writer.uint32(18).string(message.to);
+    }
+    if (message.isLost !== undefined) {
+      writer.uint32(24).bool(message.isLost);
     }
     return writer;
   },
@@ -4303,6 +4322,14 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
             message.to = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isLost = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4322,6 +4349,7 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
     const message = createBaseGrantReleaseCommand();
     message.attempt = object.attempt ?? "";
     message.to = object.to ?? "";
+    message.isLost = object.isLost ?? undefined;
     return message;
   },
 };

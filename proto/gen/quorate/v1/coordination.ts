@@ -272,7 +272,11 @@ export interface GrantReleaseRequest {
    * On a session stream: whether the call has timed out in a long queue. If it is present and false with `if_surplus`, the
    * member keeps the request unless other calls for the lock have timed out. Since 0.7.0.
    */
-  timedOut?: boolean | undefined;
+  timedOut?:
+    | boolean
+    | undefined;
+  /** The holder's lease has expired in its client, so events report the lock as lost. Members before 0.7.0 ignore it. */
+  lost?: boolean | undefined;
 }
 
 /** The result of a release. */
@@ -1308,7 +1312,7 @@ export const GrantNotice: MessageFns<GrantNotice> = {
 };
 
 function createBaseGrantReleaseRequest(): GrantReleaseRequest {
-  return { attempt: "", to: "", ifSurplus: undefined, timedOut: undefined };
+  return { attempt: "", to: "", ifSurplus: undefined, timedOut: undefined, lost: undefined };
 }
 
 export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
@@ -1324,6 +1328,9 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     }
     if (message.timedOut !== undefined) {
       writer.uint32(32).bool(message.timedOut);
+    }
+    if (message.lost !== undefined) {
+      writer.uint32(40).bool(message.lost);
     }
     return writer;
   },
@@ -1373,6 +1380,14 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
             message.timedOut = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lost = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1394,6 +1409,7 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     message.to = object.to ?? "";
     message.ifSurplus = object.ifSurplus ?? undefined;
     message.timedOut = object.timedOut ?? undefined;
+    message.lost = object.lost ?? undefined;
     return message;
   },
 };

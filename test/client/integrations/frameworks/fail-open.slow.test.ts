@@ -63,7 +63,11 @@ describe.each(Object.entries(integrations))('the rate limit of %s', (_, create) 
     const { cluster, open } = await start();
     for (const _outage of [1, 2]) {
       cluster.kill('m1');
-      expect([await open(1), await open(1), await open(2)]).toEqual(['200 after 1 s', '200 after 0 s', '200 after 0 s']);
+      expect([await open(1), await open(1), await open(2)]).toEqual([
+        '200 after 1 s',
+        '200 after 0 s',
+        '200 after 0 s',
+      ]);
       cluster.restart('m1');
       await cluster.advance(5_000);
     }

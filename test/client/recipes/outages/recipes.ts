@@ -8,7 +8,11 @@ import { leaderOf } from '../../fixture-internals.js';
 import { type Recipe, TTL_MS } from './scenario.js';
 
 type Handle = Pick<Grant, 'token' | 'signal'>;
-type Start<Argument = unknown> = (client: Client, name: string, body: (argument: Argument) => Promise<void>) => Promise<unknown>;
+type Start<Argument = unknown> = (
+  client: Client,
+  name: string,
+  body: (argument: Argument) => Promise<void>,
+) => Promise<unknown>;
 
 const value = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
 const EVERY_5_S = { rule: '*/5 * * * * *', timezone: 'UTC' };
@@ -54,7 +58,9 @@ function passesOn(name: string, run: Start<Handle>): Recipe {
       const isLost = ms > TTL_MS || !holder.returns;
       const events = leaderOf(cluster).services.diagnosis.events(0, Infinity, NOBODY);
       const record = events.filter(({ lock, client }) => lock?.endsWith(`/${name}`) && client === holder.name);
-      expect([await outcome, record.map(({ kind }) => kind)]).toEqual(isLost ? ['lost', ['grant-expired']] : ['held', []]);
+      expect([await outcome, record.map(({ kind }) => kind)]).toEqual(
+        isLost ? ['lost', ['grant-expired']] : ['held', []],
+      );
       expect(turns.toSorted()).toEqual(['b', 'c']);
       if (isLost) expect(endedAt - (await beganAt)).toBeLessThanOrEqual(TTL_MS);
     };
@@ -132,7 +138,10 @@ export const recipes: Readonly<Record<string, Recipe>> = {
     (client, name, body) => client.cron(name, DAILY, body),
     async (client, name) => (await client.schedules.history(name))[0]?.state === 'succeeded',
   ),
-  'a finished feed batch': recordsFinished(batch, async (client, name) => (await client.kv.get(`feed/${name}/cursor`)) !== null),
+  'a finished feed batch': recordsFinished(
+    batch,
+    async (client, name) => (await client.kv.get(`feed/${name}/cursor`)) !== null,
+  ),
 
   'a job that times out': survivesTimeout(job),
   // With one attempt, a used attempt shows as a job that never succeeds.
@@ -174,7 +183,8 @@ export const recipes: Readonly<Record<string, Recipe>> = {
 
   async 'a shared schedule'({ cluster, workers }) {
     const slots: number[] = [];
-    for (const { client } of workers) await client.cron('shared', EVERY_5_S, (run) => void slots.push(Number(run.scheduledAt)));
+    for (const { client } of workers)
+      await client.cron('shared', EVERY_5_S, (run) => void slots.push(Number(run.scheduledAt)));
     return () => {
       expect(slots).toEqual([...new Set(slots)]);
       expect(slots.at(-1)).toBeGreaterThan(cluster.now - 6_000);
@@ -212,7 +222,8 @@ export const recipes: Readonly<Record<string, Recipe>> = {
         }),
       );
     }
-    const shareOf = (map: typeof before, name: string): number => [...map.values()].filter((one) => one === name).length;
+    const shareOf = (map: typeof before, name: string): number =>
+      [...map.values()].filter((one) => one === name).length;
     return () => {
       expect(workers.map(({ name }) => shareOf(before, name))).toEqual([4, 4, 4]);
       expect(wrong).toEqual([]);
