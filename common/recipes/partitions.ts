@@ -9,6 +9,8 @@ export interface WorkerRecord {
   readonly count: number;
   /** The last stable number of workers, or 0 in a new set. Absent without `rebalanceDelay`, and in 0.2.0. */
   readonly expected?: number | undefined;
+  /** Set while the worker recovers from a lost lease. In the oldest worker, it reserves the free partitions. */
+  readonly returning?: true | undefined;
 }
 
 export const PARTITIONS_MAX = 4_096;
@@ -29,13 +31,14 @@ export function parseOwnerKey(key: string): number | undefined {
   return index < PARTITIONS_MAX ? index : undefined;
 }
 
-export function encodeWorker({ name, count, expected }: WorkerRecord): string {
-  return JSON.stringify({ name, count, expected });
+export function encodeWorker({ name, count, expected, returning }: WorkerRecord): string {
+  return JSON.stringify({ name, count, expected, returning });
 }
 
 export function decodeWorker(text: string): WorkerRecord | undefined {
-  const { name, count, expected } = parseJsonObject(text);
+  const { name, count, expected, returning } = parseJsonObject(text);
   const isCount = typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX;
   const hasExpected = typeof expected === 'number' && Number.isInteger(expected) && expected >= 0;
-  return isCount ? { name: stringOrUndefined(name), count, ...(hasExpected && { expected }) } : undefined;
+  if (!isCount) return undefined;
+  return { name: stringOrUndefined(name), count, ...(hasExpected && { expected }), ...(returning === true && { returning }) };
 }

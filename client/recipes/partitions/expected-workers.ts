@@ -17,10 +17,14 @@ export function stableAfterMs(expected: number, running: number, rebalanceDelay:
   return running > expected && expected > 0 ? Math.max(rebalanceDelay, SURGE_MS_MAX) : rebalanceDelay;
 }
 
-/** Returns the expected number of workers for a worker that has just joined, or 0 if the set is new. */
-export function inheritExpected(workers: Workers, owners: ReadonlyMap<number, unknown>, count: number): number {
+/**
+ * Returns the expected number of workers for a worker that has just joined, or 0 if the set is new. `remembered` is the
+ * number that the worker stored before it lost its lease.
+ */
+export function inheritExpected(workers: Workers, owners: ReadonlyMap<number, unknown>, count: number, remembered: number | undefined): number {
   const stored = lowestExpected(workers);
   if (stored < Infinity) return stored;
+  if (remembered !== undefined) return remembered;
   // Workers of 0.2.0 store no number. The average share of the owners gives an estimate.
   return owners.size === 0 ? 0 : Math.round((new Set(owners.values()).size * count) / owners.size);
 }

@@ -22,6 +22,7 @@ import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import { Assignment } from './assignment.js';
 import { earlyLimits, inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
 import { planFor } from './partition-plan.js';
+import { isReserving, WorkerHistory } from './worker-history.js';
 import {
   BATCH_OPS,
   checkName,
@@ -116,7 +117,10 @@ export class Partitions {
     checkOptions(this.#deps, 'partitions.run', options, WORKER_OPTIONS, rejectAll);
     const spec = { ...options, name: `the worker of the partitions ${JSON.stringify(this.#settings.name)}` };
     const settings = { ...this.#settings, stopTimeout: options.stopTimeout ?? this.#settings.stopTimeout };
-    await runWorker(this.#deps, spec, (worker) => new PartitionWorker(worker, settings, body).run());
+    const history = new WorkerHistory();
+    await runWorker(this.#deps, { ...spec, takesOverKeys: true }, (worker) =>
+      new PartitionWorker(worker, settings, body, history).run().finally(() => history.addLostLease(worker.lease)),
+    );
   }
 }
 
@@ -124,6 +128,7 @@ class PartitionWorker {
   readonly #worker: Worker;
   readonly #settings: Settings;
   readonly #body: Body;
+  readonly #history: WorkerHistory;
   readonly #prefix: string;
   readonly #workerKey: string;
   /** The key of each partition's owner. */
@@ -135,13 +140,16 @@ class PartitionWorker {
   #unbalancedAt: number | undefined;
   /** The lease IDs of the running workers, and the time of the last join or leave. */
   #membership = { ids: '', changedAt: 0 };
+  /** A TTL after this worker has joined. It then stops waiting for other workers to return from an outage. */
+  #reservedUntil = 0;
 
-  constructor(worker: Worker, settings: Settings, body: Body) {
+  constructor(worker: Worker, settings: Settings, body: Body, history: WorkerHistory) {
     this.#worker = worker;
     this.#settings = settings;
     this.#body = body;
+    this.#history = history;
     this.#prefix = partitionsPrefix(settings.name);
-    this.#workerKey = `${this.#prefix}${WORKERS}${worker.lease.id}`;
+    this.#workerKey = this.#workerKeyOf(worker.lease.id);
     this.#keys = Array.from({ length: settings.count }, (_, index) => ownerKey(settings.name, index));
   }
 
@@ -149,8 +157,12 @@ class PartitionWorker {
     const worker = this.#worker;
     const { lease, deps } = worker;
     const { name, count, stopTimeout } = this.#settings;
-    const record = encodeWorker({ name: deps.instance, count });
-    await worker.commit(deps.txn().then(put(this.#workerKey, record, { lease })));
+    const { lostLeases } = this.#history;
+    const record = encodeWorker({ name: deps.instance, count, returning: lostLeases.length > 0 || undefined });
+    // One transaction replaces the worker's key, so that the shares of the other workers do not change.
+    const deletes = lostLeases.map((id) => del(this.#workerKeyOf(id)));
+    await worker.commit(deps.txn().then(put(this.#workerKey, record, { lease }), ...deletes));
+    this.#reservedUntil = deps.clock.now() + lease.ttlMs;
     const copy = worker.follow({ prefix: this.#prefix });
     await worker.spawn(worker.repeat(copy.changes, () => (copy.isCurrent ? this.#step(copy) : undefined)));
     // The revocation of the lease releases all partitions at once.
@@ -178,15 +190,35 @@ class PartitionWorker {
         copy,
         released.map(({ partition }) => partition),
       );
+    const reservedMs = isReserving(workers) && owners.size < count ? this.#reservedUntil - deps.clock.now() : 0;
+    if (workers.get(lease.id)?.returning === true) return this.#recover(copy, workers, owners, reservedMs);
+    if (reservedMs > 0) return reservedMs;
+    const expected = workers.get(lease.id)?.expected;
+    this.#history.indexes = [...this.#owned.keys()];
+    this.#history.workerCount = workers.size;
+    this.#history.expected = expected;
     if (rebalanceDelay === 0) return this.#rebalance(copy, workers, owners);
     const ids = [...workers.keys()].join();
     if (ids !== this.#membership.ids) this.#membership = { ids, changedAt: deps.clock.now() };
-    const expected = workers.get(lease.id)?.expected;
-    if (expected === undefined) return this.#storeExpected(copy, inheritExpected(workers, owners, count));
+    if (expected === undefined) return this.#storeExpected(copy, this.#firstExpected(workers, owners));
     const stableInMs =
       this.#membership.changedAt + stableAfterMs(expected, workers.size, rebalanceDelay) - deps.clock.now();
     if (stableInMs <= 0) return this.#storeExpected(copy, workers.size);
     return Math.min(stableInMs, (await this.#rebalance(copy, workers, owners)) ?? Infinity);
+  }
+
+  /** Claims the partitions of the lost lease, and waits for the other workers if this one is the first to return. */
+  #recover(copy: FollowedRange, workers: Workers, owners: Owners, reservedMs: number): Promise<undefined> | number {
+    const indexes = this.#history.reclaimable(owners);
+    if (indexes.length > 0) return this.#claim(copy, indexes.slice(0, BATCH_OPS));
+    this.#history.revokeLostLeases();
+    if (reservedMs > 0 && this.#history.awaitsOthers(this.#worker.lease.id, workers)) return reservedMs;
+    return this.#storeExpected(copy, this.#firstExpected(workers, owners));
+  }
+
+  #firstExpected(workers: Workers, owners: Owners): number | undefined {
+    const { count, rebalanceDelay } = this.#settings;
+    return rebalanceDelay === 0 ? undefined : inheritExpected(workers, owners, count, this.#history.expected);
   }
 
   /** Moves toward this worker's share. Returns the time until `rebalanceDelay` ends, if the worker waits. */
@@ -254,25 +286,28 @@ class PartitionWorker {
   }
 
   async #work(partition: Partition): Promise<void> {
-    const { clock, logger, random } = this.#worker.deps;
+    const { deps, lease } = this.#worker;
+    const { clock, logger, random } = deps;
+    const { ownCallbacks } = deps.tasks;
     const { index, signal } = partition;
     const describe = (): CallbackRun => ({
       owner: `the partitions ${JSON.stringify(this.#settings.name)}`,
       item: `partition ${index}`,
     });
     const stop = (): void => partition.windDown('the worker is stopping');
+    const work = `partition ${index} of ${describe().owner}`;
+    const body = (): unknown => ownCallbacks.run(work, lease, () => runObserved(logger, describe, () => this.#body(partition)));
+    if (ownCallbacks.hasEarlier(work)) await ownCallbacks.waitForEarlier(deps, work, signal);
     for (let failures = 1; !signal.aborted && !this.#worker.signal.aborted; failures += 1) {
-      if (this.#worker.lease.isInGrace) {
-        await outlastGrace(this.#worker.lease, signal);
+      if (lease.isInGrace) {
+        await outlastGrace(lease, signal);
         continue;
       }
       try {
         partition.assertHeld();
-        return void (await this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), {
-          stop,
-        }));
+        return void (await this.#worker.call(body, { stop }));
       } catch (error) {
-        if (signal.aborted) logLateError(logger, `the ended partition ${index} of ${describe().owner}`, error);
+        if (signal.aborted) logLateError(logger, `the ended ${work}`, error);
         else this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`, error);
         await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
       }
@@ -303,23 +338,31 @@ class PartitionWorker {
 
   async #claim(copy: FollowedRange, indexes: readonly number[]): Promise<undefined> {
     const { lease, deps } = this.#worker;
-    const areFree = indexes.map((index) => cmp(this.#keyOf(index)).absent());
+    const areUnchanged = indexes.map((index) => {
+      const kv = copy.keys.get(this.#keyOf(index));
+      return kv === undefined ? cmp(this.#keyOf(index)).absent() : cmp(kv.key).modRevision.equals(kv.modRevision);
+    });
     const puts = indexes.map((index) => put(this.#keyOf(index), '', { lease }));
     const result = await this.#worker.commit(
       deps
         .txn()
-        .if(...areFree)
+        .if(...areUnchanged)
         .then(...puts),
     );
     if (result.ok) copy.expectWrite(result.revision);
   }
 
-  async #storeExpected(copy: FollowedRange, expected: number): Promise<undefined> {
+  /** Also removes `returning` from the worker's record. */
+  async #storeExpected(copy: FollowedRange, expected: number | undefined): Promise<undefined> {
     const { lease, deps } = this.#worker;
     const record = encodeWorker({ name: deps.instance, count: this.#settings.count, expected });
     const write = put(this.#workerKey, record, { lease });
     const result = await this.#worker.commit(deps.txn().if(cmp(this.#workerKey).exists()).then(write));
     if (result.ok) copy.expectWrite(result.revision);
+  }
+
+  #workerKeyOf(lease: LeaseId): string {
+    return `${this.#prefix}${WORKERS}${lease}`;
   }
 
   #keyOf(index: number): string {

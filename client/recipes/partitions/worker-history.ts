@@ -1,0 +1,54 @@
+/**
+ * What a worker remembers across its leases, so that an outage moves no partition.
+ *
+ * After a restart of the members, the lost lease still exists, and the worker moves its keys to the new lease. If all
+ * leases have expired, the first worker to return is the oldest. While its record has `returning`, every worker claims
+ * only its former partitions. If any other worker has kept its lease, that worker is older, and nothing is reserved.
+ */
+import type { Lease } from '../../api/lease.js';
+import type { LeaseId } from '../../core/ids.js';
+import type { Workers } from './expected-workers.js';
+
+/** Beyond this many lost leases, the oldest is left to expire. */
+const LOST_LEASES_MAX = 4;
+
+export class WorkerHistory {
+  /** The partitions that the worker owned last. */
+  indexes: readonly number[] = [];
+  /** The number of workers that ran then, or 0 before the worker has joined. */
+  workerCount = 0;
+  /** See `WorkerRecord.expected`. */
+  expected: number | undefined;
+  #lostLeases: readonly Lease[] = [];
+
+  /** The lost leases that may still have keys. */
+  get lostLeases(): readonly LeaseId[] {
+    return this.#lostLeases.map(({ id }) => id);
+  }
+
+  addLostLease(lease: Lease): void {
+    this.#lostLeases = [...this.#lostLeases, lease].slice(-LOST_LEASES_MAX);
+  }
+
+  revokeLostLeases(): void {
+    for (const lease of this.#lostLeases) void lease.giveUp();
+    this.#lostLeases = [];
+  }
+
+  /** Returns the former partitions that are free or on a lost lease. */
+  reclaimable(owners: ReadonlyMap<number, LeaseId | undefined>): readonly number[] {
+    const { lostLeases } = this;
+    return this.indexes.filter((index) => !owners.has(index) || lostLeases.some((id) => id === owners.get(index)));
+  }
+
+  /** Returns whether `self` is the oldest worker, and another worker has yet to return or to claim its partitions. */
+  awaitsOthers(self: LeaseId, workers: Workers): boolean {
+    if ([...workers.keys()].at(-1) !== self) return false;
+    return workers.size < this.workerCount || [...workers].some(([id, { returning }]) => id !== self && returning);
+  }
+}
+
+/** Returns whether the free partitions are reserved for the workers that owned them before an outage. */
+export function isReserving(workers: Workers): boolean {
+  return [...workers.values()].at(-1)?.returning === true;
+}
