@@ -24,6 +24,8 @@ export interface Ownership {
 
 /** The most bytes of an address and its metadata. Every observer holds a copy. */
 export const RECORD_BYTES_MAX = 16 * 1024;
+/** The TTL of an instance whose record has none: it uses the default, or a release before 0.7.0. */
+const TTL_MS = 10_000;
 const STATES: readonly InstanceState[] = ['ready', 'failing', 'draining'];
 
 export function servicePrefix(service: string): string {
@@ -44,6 +46,12 @@ export function toInstanceRecord(value: unknown): InstanceRecord | undefined {
     metadata: typeof metadata === 'object' ? { ...metadata } : {},
     state: drain === true ? 'draining' : state,
   };
+}
+
+/** Returns the TTL in a parsed record, in milliseconds. */
+export function ttlOfInstance(value: unknown): number {
+  const { ttl } = Object(value) as Record<string, unknown>;
+  return typeof ttl === 'number' && Number.isFinite(ttl) && ttl > 0 ? ttl : TTL_MS;
 }
 
 export function decodeOwnership(text: string | undefined): Ownership {

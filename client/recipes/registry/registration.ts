@@ -264,7 +264,7 @@ export class Registration implements AsyncDisposable {
     if (kv?.lease !== undefined && !isOwn && stored.since >= this.#since) return undefined;
     // An operator drains an instance by adding this field.
     if (isOwn && stored.drain) this.#isDraining = true;
-    return JSON.stringify({ ...this.#record, since: this.#since, state: this.state });
+    return JSON.stringify({ ...this.#record, since: this.#since, state: this.state, ttl: this.#options.ttl });
   }
 }
 

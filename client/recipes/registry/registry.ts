@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
-import { type InstanceState, servicePrefix, toInstanceRecord } from '#common/recipes/registry.js';
+import type { InstanceState } from '#common/recipes/registry.js';
 import { closableIterator } from '../../api/closable-iterator.js';
-import type { StandardSchema } from '../../api/standard-schema.js';
 import { traceWork } from '../../api/tracing.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -11,7 +10,7 @@ import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { Mirror } from '../data/mirror.js';
+import { InstanceMirror, STALE_CHECK_MS } from './instance-mirror.js';
 import { type RegisterOptions, Registration } from './registration.js';
 import { checkName, type WorkDeps } from '../runtime/worker.js';
 
@@ -29,30 +28,17 @@ export interface InstanceList {
   readonly ready: readonly Instance[];
   /** The instances that are failing or draining. */
   readonly unavailable: readonly Instance[];
-  /** True while the client is disconnected. The lists are then the last ones that it has received. */
+  /**
+   * True while the client is disconnected, and the lists are the last ones that it has received. Also true for up to a
+   * TTL after an outage, while `ready` has expired instances that may register again.
+   */
   readonly stale: boolean;
 }
-
-type Stored = Omit<Instance, 'id'>;
 
 interface Listed extends Omit<InstanceList, 'stale'> {
   /** The hash of the ID of each ready instance. */
   readonly hashes: readonly number[];
 }
-
-/** How often `watch` checks whether the list has become stale or fresh. */
-const STALE_CHECK_MS = 500;
-
-const storedInstance: StandardSchema<unknown, Stored> = {
-  '~standard': {
-    version: 1,
-    vendor: 'quorate',
-    validate(value) {
-      const instance = toInstanceRecord(value);
-      return instance === undefined ? { issues: [{ message: 'not an instance' }] } : { value: instance };
-    },
-  },
-};
 
 /** The live instances of one service. After the first read, the client follows them and answers from memory. */
 export class Registry {
@@ -62,7 +48,7 @@ export class Registry {
 
   readonly #deps: WorkDeps;
   readonly #service: string;
-  #mirror: Promise<Mirror<Stored>> | undefined;
+  #mirror: Promise<InstanceMirror> | undefined;
   /** The lists, until the mirror changes. */
   #listed: Listed | undefined;
   #turn: number;
@@ -93,7 +79,7 @@ export class Registry {
     checkOptions(this.#deps, 'registry.instances', options, CALL_OPTIONS, rejectAll);
     const mirror = await this.#loaded(options);
     const { ready, unavailable } = this.#list(mirror);
-    return { ready, unavailable, stale: mirror.stale };
+    return { ready, unavailable, stale: mirror.isListStale };
   }
 
   /**
@@ -136,8 +122,8 @@ export class Registry {
         mirror.signal.throwIfAborted();
         const { count } = changes;
         const { ready, unavailable } = this.#list(mirror);
-        if (last?.ready !== ready || last.stale !== mirror.stale)
-          yield (last = { ready, unavailable, stale: mirror.stale });
+        if (last?.ready !== ready || last.stale !== mirror.isListStale)
+          yield (last = { ready, unavailable, stale: mirror.isListStale });
         await changes.after(count, STALE_CHECK_MS, signal);
       }
     } catch (error) {
@@ -149,11 +135,10 @@ export class Registry {
   }
 
   /** After a permanent error, such as PERMISSION_DENIED, the next call tries again. */
-  #loaded({ signal, timeout = this.#deps.timeoutMs }: CallOptions): Promise<Mirror<Stored>> {
+  #loaded({ signal, timeout = this.#deps.timeoutMs }: CallOptions): Promise<InstanceMirror> {
     const forget = (): void => (this.#mirror = this.#listed = undefined);
-    this.#mirror ??= new Mirror(this.#deps, servicePrefix(this.#service), { value: storedInstance }).start({}).then(
+    this.#mirror ??= new InstanceMirror(this.#deps, this.#service, () => (this.#listed = undefined)).start({}).then(
       (mirror) => {
-        mirror.onChange(() => (this.#listed = undefined));
         onAbort(mirror.signal, forget);
         return mirror;
       },
@@ -166,9 +151,9 @@ export class Registry {
     return withTimeout(this.#deps.clock, { signal, timeout }, this.#mirror, 'the instances did not load in time');
   }
 
-  #list(mirror: Mirror<Stored>): Listed {
+  #list(mirror: InstanceMirror): Listed {
     if (this.#listed !== undefined) return this.#listed;
-    const all = [...mirror].map(([id, stored]) => ({ id, ...stored })).sort((a, b) => (a.id < b.id ? -1 : 1));
+    const all = mirror.instances().toSorted((a, b) => (a.id < b.id ? -1 : 1));
     const ready = all.filter(({ state }) => state === 'ready');
     const unavailable = all.filter(({ state }) => state !== 'ready');
     traceWork('registry.instances', this.#service, ready.length);
