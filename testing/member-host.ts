@@ -3,6 +3,7 @@ import { FEATURE_LEVEL } from '../server/lib/feature-level.js';
 import { silentLogger as logger } from '../server/lib/logger.js';
 import type { Random } from '../server/lib/random.js';
 import { Tokens } from '../server/member/auth/tokens.js';
+import type { Diagnosis } from '../server/member/diagnosis/diagnosis.js';
 import { TransportTap } from '../server/member/diagnosis/transport-tap.js';
 import { KvMember } from '../server/member/kv-member.js';
 import { createMemberServices } from '../server/member/member-services.js';
@@ -45,6 +46,7 @@ export interface Serving {
   readonly node: RaftNode;
   readonly server: InProcessServer;
   readonly services: ClientServices;
+  readonly diagnosis: Diagnosis;
   /** Resolves when the cluster has stored this member's client URL. */
   readonly published: Promise<void>;
 }
@@ -212,6 +214,8 @@ export class MemberHost implements TestMember {
       random,
       logger,
     });
+    const stats = new Stats(clock);
+    const diagnosis = plainDiagnosis({ node, store, kv, transport, stats, clock, clusterId, electionMs });
     const server = new InProcessServer(clock);
     const services = registerClientServices(server.methods, new RequestLimiter(), {
       member: kv,
@@ -221,7 +225,7 @@ export class MemberHost implements TestMember {
       sessions,
       grants,
       auth,
-      diagnosis: plainDiagnosis({ node, store, kv, transport, stats: new Stats(clock), clock, clusterId, electionMs }),
+      diagnosis,
       electionMs,
       clock,
       random,
@@ -231,6 +235,6 @@ export class MemberHost implements TestMember {
     await node.start();
     if (process.isEnded) return;
     const published = kv.admin.publish(this.name, [`http://${this.address}`]);
-    this.serving = { process, node, server, services, published };
+    this.serving = { process, node, server, services, diagnosis, published };
   }
 }

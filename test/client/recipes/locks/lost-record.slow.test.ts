@@ -6,7 +6,7 @@ import { aborted, startCluster } from '../../fixture.js';
 import { leaderOf } from '../../fixture-internals.js';
 
 function lossesOf(cluster: TestCluster): readonly string[] {
-  const events = leaderOf(cluster).services.diagnosis.events(0, Infinity, NOBODY);
+  const events = leaderOf(cluster).diagnosis.events(0, Infinity, NOBODY);
   return events.filter(({ kind }) => kind.startsWith('grant')).map(({ kind, lock }) => `${kind} ${lock}`);
 }
 

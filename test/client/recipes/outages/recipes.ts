@@ -56,7 +56,7 @@ function passesOn(name: string, run: Start<Handle>): Recipe {
     }
     return async () => {
       const isLost = ms > TTL_MS || !holder.returns;
-      const events = leaderOf(cluster).services.diagnosis.events(0, Infinity, NOBODY);
+      const events = leaderOf(cluster).diagnosis.events(0, Infinity, NOBODY);
       const record = events.filter(({ lock, client }) => lock?.endsWith(`/${name}`) && client === holder.name);
       expect([await outcome, record.map(({ kind }) => kind)]).toEqual(
         isLost ? ['lost', ['grant-expired']] : ['held', []],
@@ -157,25 +157,22 @@ export const recipes: Readonly<Record<string, Recipe>> = {
   'a slow partition': waitsForItself(partition),
   'a slow cron run': waitsForItself((client, name, body) => client.cron(name, EVERY_5_S, body)),
 
-  async 'a shared queue'({ workers, returning, caller, began, fault, ms }) {
+  async 'a shared queue'({ workers, returning, caller, began }) {
     const runs = new Map<unknown, string[]>();
-    for (const { name, client, keep, sleep } of workers) {
+    for (const { name, client, keep, sleep, returns } of workers) {
       const queue = client.queue('shared', { value });
       await queue.add(name);
       keep(
         queue.process(async (one) => {
           runs.set(one.value, [...(runs.get(one.value) ?? []), name]);
-          await began.then(() => sleep(500));
+          await (returns ? began.then(() => sleep(500)) : aborted(one.signal));
         }),
       );
     }
     return async () => {
       expect([runs.size, await isQueueDone(caller.client, 'shared')]).toEqual([3, true]);
-      // Behind a broken path, the leases expire, so a worker can take the jobs of those that return later.
-      const mayBeTaken = fault === 'a broken path' && ms > TTL_MS;
       for (const [first, ...repeats] of runs.values()) {
         if (!returning.some(({ name }) => name === first)) expect(repeats).toHaveLength(1);
-        else if (mayBeTaken) expect(repeats).not.toContain(first);
         else expect(repeats, `the job of ${first}`).toEqual([]);
       }
     };
