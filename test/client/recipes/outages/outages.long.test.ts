@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { recipes } from './recipes.js';
-import { rowsOf, runOutage } from './scenario.js';
+import { ROWS, runOutage } from './scenario.js';
 
-it.each(rowsOf(600_000))('every recipe only pauses in $fault for $ms ms, with $order returning', async (row) => {
+it.each(ROWS)('every recipe only pauses in $fault for $ms ms, with $order returning', async (row) => {
   expect(await runOutage(row, recipes)).toEqual([]);
 });

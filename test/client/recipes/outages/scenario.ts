@@ -25,7 +25,7 @@ const ORDERS = [
   ['caller', 'a', 'b', 'c'],
   ['c', 'b', 'a', 'caller'],
   ['b', 'caller', 'c'],
-];
+] as const;
 
 export interface Row {
   readonly fault: keyof typeof FAULTS;
@@ -59,9 +59,16 @@ export interface Scenario extends Row {
 /** Starts a recipe before the outage, and returns the check that runs after the recovery. */
 export type Recipe = (scenario: Scenario) => Promise<() => unknown>;
 
-export function rowsOf(ms: number): readonly Row[] {
-  return (Object.keys(FAULTS) as Row['fault'][]).flatMap((fault) => ORDERS.map((order) => ({ fault, ms, order })));
-}
+export const ROWS: readonly Row[] = [5_000, 30_000, 600_000].flatMap((ms) =>
+  (Object.keys(FAULTS) as Row['fault'][]).flatMap((fault) => ORDERS.map((order) => ({ fault, ms, order }))),
+);
+
+/** A row takes seconds of CPU time, so the gate runs each fault and each order once. */
+export const GATE_ROWS: readonly Row[] = [
+  { fault: 'a lost quorum', ms: 5_000, order: ORDERS[1] },
+  { fault: 'a restart of all members', ms: 30_000, order: ORDERS[2] },
+  { fault: 'a broken path', ms: 30_000, order: ORDERS[0] },
+];
 
 /** Returns the violated rules. */
 export async function runOutage(row: Row, recipes: Readonly<Record<string, Recipe>>): Promise<readonly string[]> {
