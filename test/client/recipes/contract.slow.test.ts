@@ -110,7 +110,7 @@ describe.each(column('create'))('client.%s', (recipe, create) => {
   });
 
   it('rejects or logs an option that belongs to another method', async () => {
-    const option = recipe === 'once' ? 'priority' : 'ttl';
+    const option = recipe === 'once' || recipe === 'cron' ? 'priority' : 'ttl';
     await expectReported(option, (own) => create(own, 'x', { [option]: 5_000 }));
   });
 });
