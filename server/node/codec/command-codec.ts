@@ -101,6 +101,7 @@ const MEMBER_CHANGES: Readonly<Record<ChangeMemberCommand['change'], wire.Member
 };
 
 type WireCommand = NonNullable<wire.LogCommand['command']>;
+type WireValue<Case> = Extract<WireCommand, { $case: Case }>['value'];
 
 function toWire(command: Command): WireCommand {
   switch (command.kind) {
@@ -186,19 +187,9 @@ function fromWire(command: WireCommand): Command {
     case 'publishMember':
       return { kind: 'publishMember', ...command.value };
     case 'leaseGrant':
-      return {
-        kind: 'leaseGrant',
-        id: command.value.id,
-        ttlMs: safeInteger(command.value.ttlMs),
-        ...outageGraceOf(command.value),
-      };
+      return leaseGrantFromWire(command.value);
     case 'leaseRevoke':
-      return {
-        kind: 'leaseRevoke',
-        id: command.value.id,
-        ...(command.value.isForced && { isForced: true }),
-        ...(command.value.isLost && { isLost: true }),
-      };
+      return revokeFromWire(command.value);
     case 'leaseExpire':
       return {
         kind: 'leaseExpire',
@@ -223,12 +214,7 @@ function fromWire(command: WireCommand): Command {
     case 'grantAcquire':
       return acquireFromWire(command.value);
     case 'grantRelease':
-      return {
-        kind: 'grantRelease',
-        attempt: command.value.attempt,
-        to: command.value.to,
-        ...(command.value.isLost && { isLost: true }),
-      };
+      return grantReleaseFromWire(command.value);
     case 'grantForce': {
       const { name, token } = command.value;
       return { kind: 'grantForce', name: byteStringFrom(name), token: safeInteger(token) };
@@ -277,4 +263,16 @@ function acquireFromWire({ wish, mayWait, steals }: wire.GrantAcquireCommand): C
   // Object spread would copy all fields of the request.
   const command = Object.assign(acquireRequestFromWire(wish), { kind: 'grantAcquire', mayWait } as const);
   return steals ? { ...command, steals } : command;
+}
+
+function leaseGrantFromWire(value: WireValue<'leaseGrant'>): Command {
+  return { kind: 'leaseGrant', id: value.id, ttlMs: safeInteger(value.ttlMs), ...outageGraceOf(value) };
+}
+
+function revokeFromWire({ id, isForced, isLost }: WireValue<'leaseRevoke'>): Command {
+  return { kind: 'leaseRevoke', id, ...(isForced && { isForced }), ...(isLost && { isLost }) };
+}
+
+function grantReleaseFromWire({ attempt, to, isLost }: WireValue<'grantRelease'>): Command {
+  return { kind: 'grantRelease', attempt, to, ...(isLost && { isLost }) };
 }
