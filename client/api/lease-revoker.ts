@@ -5,14 +5,14 @@
  */
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { retryLoop } from '../calls/retry-loop.js';
-import { pause } from '../calls/waiting.js';
+import { orAborted, pause } from '../calls/waiting.js';
 import type { LeaseId } from '../core/ids.js';
 import { CLOCK_DRIFT } from '../core/lease-deadline.js';
 import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 import { grantRelease } from '../wire/grant-wire.js';
-import { delayingRevoke, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
+import { delayingRevoke, leaseRevoke, leaseTimeToLive, type RevokeFlags } from '../wire/lease-wire.js';
 import type { Requests } from './requests.js';
 
 export interface RevokerDeps {
@@ -23,7 +23,7 @@ export interface RevokerDeps {
 }
 
 /** A lease that the client no longer renews. */
-export interface EndedLease {
+export interface EndedLease extends Pick<RevokeFlags, 'lost'> {
   readonly id: LeaseId;
   /** The end of the longest lock-delay, on the client's clock. */
   readonly revocableAt: number;
@@ -87,11 +87,11 @@ export class LeaseRevoker {
 
   /** Makes one attempt to revoke `lease`. */
   async revoke(lease: EndedLease, options: CallOptions): Promise<void> {
-    if (this.#delayLeft(lease) <= 0) return this.revokeNow(lease.id, options);
+    if (this.#delayLeft(lease) <= 0) return this.revokeNow(lease.id, options, lease);
     try {
       await Promise.all([
         ...this.#releaseUndelayed(lease, options),
-        this.#deps.caller.call(delayingRevoke(lease.id), options),
+        this.#deps.caller.call(delayingRevoke(lease.id, lease.lost), options),
       ]);
     } catch (error) {
       if (isQuorateError(error, 'LEASE_NOT_FOUND')) return;
@@ -101,21 +101,21 @@ export class LeaseRevoker {
     }
   }
 
-  /** Revokes a lease at once. Also resolves if the lease does not exist. For `onNoDelay`, see `leaseRevoke`. */
-  async revokeNow(id: LeaseId, options: CallOptions, onNoDelay?: () => void): Promise<void> {
+  /** Revokes a lease at once. Also resolves if the lease does not exist. */
+  async revokeNow(id: LeaseId, options: CallOptions, flags: RevokeFlags): Promise<void> {
     try {
-      await this.#deps.caller.call(leaseRevoke(id, onNoDelay), options);
+      await this.#deps.caller.call(leaseRevoke(id, flags), options);
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_NOT_FOUND')) throw error;
     }
   }
 
-  /** Revokes `lease` as soon as that is safe, through an outage of any length. Never rejects. */
-  giveUp(lease: EndedLease): Promise<void> {
+  /** Revokes `lease` as soon as that is safe and `after` has resolved, through an outage of any length. Never rejects. */
+  giveUp(lease: EndedLease, after?: Promise<void>): Promise<void> {
     if (this.#closing.signal.aborted) return Promise.resolve();
     const forget = (): void => void this.#pending.delete(lease);
     // After a permanent error, the lease expires by itself.
-    const work = this.#pending.get(lease) ?? this.#revokeWhenSafe(lease).then(forget, forget);
+    const work = this.#pending.get(lease) ?? this.#revokeWhenSafe(lease, after).then(forget, forget);
     this.#pending.set(lease, work);
     return work;
   }
@@ -126,14 +126,15 @@ export class LeaseRevoker {
     return [...this.#pending.keys()];
   }
 
-  async #revokeWhenSafe(lease: EndedLease): Promise<void> {
+  async #revokeWhenSafe(lease: EndedLease, after: Promise<void> | undefined): Promise<void> {
     const { signal } = this.#closing;
+    if (after !== undefined) await orAborted(after, signal);
     const policy = { signal, retryIf: (error: QuorateError): boolean => error.retryable || isUnavailable(error) };
     if (this.#delayLeft(lease) > 0) {
       await retryLoop(this.#deps, policy, () => this.#empty(lease, { signal }));
       await pause(this.#deps.clock, Math.max(0, this.#delayLeft(lease)), signal);
     }
-    const request = { ...leaseRevoke(lease.id), isOptional: true };
+    const request = { ...leaseRevoke(lease.id, lease), isOptional: true };
     await retryLoop(this.#deps, policy, () => this.#deps.caller.call(request, { signal }));
   }
 
@@ -145,8 +146,8 @@ export class LeaseRevoker {
     await Promise.all([...this.#releaseUndelayed(lease, options), this.#deleteKeys(lease.id, options)]);
   }
 
-  #releaseUndelayed({ undelayed }: EndedLease, options: CallOptions): readonly Promise<boolean>[] {
-    return undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, ''), options));
+  #releaseUndelayed({ undelayed, lost }: EndedLease, options: CallOptions): readonly Promise<boolean>[] {
+    return undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, '', lost && { lost }), options));
   }
 
   async #deleteKeys(id: LeaseId, options: CallOptions): Promise<void> {

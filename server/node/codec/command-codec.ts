@@ -101,6 +101,7 @@ const MEMBER_CHANGES: Readonly<Record<ChangeMemberCommand['change'], wire.Member
 };
 
 type WireCommand = NonNullable<wire.LogCommand['command']>;
+type WireValue<Case> = Extract<WireCommand, { $case: Case }>['value'];
 
 function toWire(command: Command): WireCommand {
   switch (command.kind) {
@@ -122,7 +123,10 @@ function toWire(command: Command): WireCommand {
         value: { id: command.id, ttlMs: BigInt(command.ttlMs), ...outageGraceOf(command) },
       };
     case 'leaseRevoke':
-      return { $case: 'leaseRevoke', value: { id: command.id, isForced: command.isForced === true } };
+      return {
+        $case: 'leaseRevoke',
+        value: { id: command.id, isForced: command.isForced === true, isLost: command.isLost },
+      };
     case 'leaseExpire':
       return { $case: 'leaseExpire', value: { term: BigInt(command.term), leases: command.leases.map(grantedToWire) } };
     case 'leaseCheckpoint': {
@@ -147,7 +151,7 @@ function toWire(command: Command): WireCommand {
         value: { wish: acquireRequestToWire(command), mayWait: command.mayWait, steals: command.steals === true },
       };
     case 'grantRelease':
-      return { $case: 'grantRelease', value: { attempt: command.attempt, to: command.to } };
+      return { $case: 'grantRelease', value: { attempt: command.attempt, to: command.to, isLost: command.isLost } };
     case 'grantForce':
       return { $case: 'grantForce', value: { name: bytesFrom(command.name), token: BigInt(command.token) } };
     case 'grantProclaim': {
@@ -185,7 +189,7 @@ function fromWire(command: WireCommand): Command {
     case 'leaseGrant':
       return leaseGrantFromWire(command.value);
     case 'leaseRevoke':
-      return { kind: 'leaseRevoke', id: command.value.id, ...(command.value.isForced && { isForced: true }) };
+      return revokeFromWire(command.value);
     case 'leaseExpire':
       return {
         kind: 'leaseExpire',
@@ -210,7 +214,7 @@ function fromWire(command: WireCommand): Command {
     case 'grantAcquire':
       return acquireFromWire(command.value);
     case 'grantRelease':
-      return { kind: 'grantRelease', attempt: command.value.attempt, to: command.value.to };
+      return grantReleaseFromWire(command.value);
     case 'grantForce': {
       const { name, token } = command.value;
       return { kind: 'grantForce', name: byteStringFrom(name), token: safeInteger(token) };
@@ -263,4 +267,16 @@ function acquireFromWire({ wish, mayWait, steals }: wire.GrantAcquireCommand): C
   // Object spread would copy all fields of the request.
   const command = Object.assign(acquireRequestFromWire(wish), { kind: 'grantAcquire', mayWait } as const);
   return steals ? { ...command, steals } : command;
+}
+
+function leaseGrantFromWire(value: WireValue<'leaseGrant'>): Command {
+  return { kind: 'leaseGrant', id: value.id, ttlMs: safeInteger(value.ttlMs), ...outageGraceOf(value) };
+}
+
+function revokeFromWire({ id, isForced, isLost }: WireValue<'leaseRevoke'>): Command {
+  return { kind: 'leaseRevoke', id, ...(isForced && { isForced }), ...(isLost && { isLost }) };
+}
+
+function grantReleaseFromWire({ attempt, to, isLost }: WireValue<'grantRelease'>): Command {
+  return { kind: 'grantRelease', attempt, to, ...(isLost && { isLost }) };
 }
