@@ -15,5 +15,7 @@ export function makeStructural(declarations: string): string {
  * A new internal member has the tags `internal` and `hidden`, and is removed.
  */
 export function admitOlderFakes(declarations: string): string {
-  return declarations.replaceAll(/^ +\/\*\*[\s*]*@internal @hidden[\s\S]*?\*\/\n.*;\n/gm, '').replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;');
+  return declarations
+    .replaceAll(/^ +\/\*\*[\s*]*@internal @hidden[\s\S]*?\*\/\n.*;\n/gm, '')
+    .replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;');
 }

@@ -125,22 +125,22 @@ export class Lease implements AsyncDisposable {
     return this.#ended.signal.aborted || this.#outage?.isConfirmed === false ? 0 : remainingMs;
   }
 
-  /** @internal Undefined without `outageGrace`. */
+  /** @internal @hidden Undefined without `outageGrace`. */
   get outage(): OutageGrace | undefined {
     return this.#outage;
   }
 
-  /** @internal Whether the lease has `outageGrace` and is at risk. */
+  /** @internal @hidden Whether the lease has `outageGrace` and is at risk. */
   get isInGrace(): boolean {
     return this.#outage !== undefined && this.state === 'atRisk';
   }
 
-  /** @internal How many renewals have succeeded only after the TTL. */
+  /** @internal @hidden How many renewals have succeeded only after the TTL. */
   get lapses(): number {
     return this.#kept.lapses;
   }
 
-  /** @internal Whether the lease has been in its outage grace since it had this number of `lapses`. */
+  /** @internal @hidden Whether the lease has been in its outage grace since it had this number of `lapses`. */
   hasLapsedSince(lapses: number): boolean {
     return this.#outage !== undefined && (this.isInGrace || this.lapses !== lapses);
   }
@@ -165,7 +165,7 @@ export class Lease implements AsyncDisposable {
     return this.#end !== undefined && this.#loss === undefined;
   }
 
-  /** @internal Whether the lease has ended because its keepalives got no response. The cluster may still have it. */
+  /** @internal @hidden Whether the lease has ended because its keepalives got no response. The cluster may still have it. */
   get wasLostInOutage(): boolean {
     return this.#wasLostInOutage;
   }
@@ -203,7 +203,7 @@ export class Lease implements AsyncDisposable {
     await this.whenDecided(options, () => this.assertAlive());
   }
 
-  /** @internal Waits until the lease is held or lost, and calls `check` at that moment. */
+  /** @internal @hidden Waits until the lease is held or lost, and calls `check` at that moment. */
   async whenDecided(options: CallOptions = {}, check?: () => void): Promise<void> {
     const { deps } = this.#args;
     checkOptions(deps, 'whenHeld', options, CALL_OPTIONS);
@@ -259,7 +259,7 @@ export class Lease implements AsyncDisposable {
     this.end(this.isDisconnected ? GRACE_EXPIRED : 'it was not renewed in time, or the cluster has removed it');
   }
 
-  /** @internal Makes `giveUp` wait until finished work is recorded. Call the returned function once, afterward. */
+  /** @internal @hidden Makes `giveUp` wait until finished work is recorded. Call the returned function once, afterward. */
   postponeRevocation(): () => void {
     this.#unrecorded += 1;
     return () => {
@@ -270,7 +270,7 @@ export class Lease implements AsyncDisposable {
     };
   }
 
-  /** @internal Resolves when the work that an outage has left unrecorded is recorded. Undefined if there is none. */
+  /** @internal @hidden Resolves when the work that an outage has left unrecorded is recorded. Undefined if there is none. */
   get recording(): Promise<void> | undefined {
     return this.#wasLostInOutage && this.#unrecorded > 0 ? (this.#recorded ??= createDeferred()).promise : undefined;
   }

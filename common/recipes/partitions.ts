@@ -40,5 +40,10 @@ export function decodeWorker(text: string): WorkerRecord | undefined {
   const isCount = typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX;
   const hasExpected = typeof expected === 'number' && Number.isInteger(expected) && expected >= 0;
   if (!isCount) return undefined;
-  return { name: stringOrUndefined(name), count, ...(hasExpected && { expected }), ...(returning === true && { returning }) };
+  return {
+    name: stringOrUndefined(name),
+    count,
+    ...(hasExpected && { expected }),
+    ...(returning === true && { returning }),
+  };
 }

@@ -372,18 +372,18 @@ export class Grant implements AsyncDisposable {
     return new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
   }
 
-  /** @internal Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
+  /** @internal @hidden Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
   finish(timeout: number): Promise<QuorateError | undefined> {
     const leave = (): Promise<QuorateError | undefined> => this.leave(timeout);
     return this.#lease.isInGrace ? this.whenHeld({ signal: this.stopSignal }).then(leave, leave) : leave();
   }
 
-  /** @internal Not named `lease`, because a grant that is passed as the options of a put must not attach the key. */
+  /** @internal @hidden Not named `lease`, because a grant that is passed as the options of a put must not attach the key. */
   get heldOn(): Lease {
     return this.#lease;
   }
 
-  /** @internal Whether the lock has `outageGrace`. */
+  /** @internal @hidden Whether the lock has `outageGrace`. */
   get outlastsOutage(): boolean {
     return this.#lease.outage !== undefined;
   }

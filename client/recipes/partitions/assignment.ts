@@ -103,7 +103,7 @@ export class Assignment {
     this.stop(reason);
   }
 
-  /** @internal Stops checking the key after outages, because this process has removed it. */
+  /** @internal @hidden Stops checking the key after outages, because this process has removed it. */
   forgetKey(): void {
     this.#forgetHolding?.();
   }

@@ -21,7 +21,12 @@ export function stableAfterMs(expected: number, running: number, rebalanceDelay:
  * Returns the expected number of workers for a worker that has just joined, or 0 if the set is new. `remembered` is the
  * number that the worker stored before it lost its lease.
  */
-export function inheritExpected(workers: Workers, owners: ReadonlyMap<number, unknown>, count: number, remembered: number | undefined): number {
+export function inheritExpected(
+  workers: Workers,
+  owners: ReadonlyMap<number, unknown>,
+  count: number,
+  remembered: number | undefined,
+): number {
   const stored = lowestExpected(workers);
   if (stored < Infinity) return stored;
   if (remembered !== undefined) return remembered;

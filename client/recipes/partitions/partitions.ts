@@ -296,7 +296,8 @@ class PartitionWorker {
     });
     const stop = (): void => partition.windDown('the worker is stopping');
     const work = `partition ${index} of ${describe().owner}`;
-    const body = (): unknown => ownCallbacks.run(work, lease, () => runObserved(logger, describe, () => this.#body(partition)));
+    const body = (): unknown =>
+      ownCallbacks.run(work, lease, () => runObserved(logger, describe, () => this.#body(partition)));
     if (ownCallbacks.hasEarlier(work)) await ownCallbacks.waitForEarlier(deps, work, signal);
     for (let failures = 1; !signal.aborted && !this.#worker.signal.aborted; failures += 1) {
       if (lease.isInGrace) {

@@ -79,7 +79,8 @@ export class InstanceMirror extends Mirror<Stored> {
     // A snapshot and etcd report no cause, so their deletions count as expiries.
     for (const event of batch.kind === 'events' ? batch.events : []) {
       if (event.kind === 'put') this.#active.add(event.kv.key.slice(this.#prefix.length));
-      else if ((event.cause ?? 'leaseExpired') !== 'leaseExpired') this.#active.add(event.key.slice(this.#prefix.length));
+      else if ((event.cause ?? 'leaseExpired') !== 'leaseExpired')
+        this.#active.add(event.key.slice(this.#prefix.length));
     }
     return super.take(batch);
   }

@@ -16,7 +16,14 @@ export interface FleetOptions extends Partial<PartitionsOptions> {
 }
 
 export async function startFleet(options: FleetOptions = {}) {
-  const { members = 1, names = NAMES, count = 14, rebalanceDelay = 0, ttl = 10_000, connectOf = () => connect } = options;
+  const {
+    members = 1,
+    names = NAMES,
+    count = 14,
+    rebalanceDelay = 0,
+    ttl = 10_000,
+    connectOf = () => connect,
+  } = options;
   const cluster = await startCluster({ members, seed: 1 });
   const open = async (name: string) => {
     const { endpoints, ...settings } = await connectSettings(cluster, name);
@@ -112,7 +119,8 @@ export async function measureFailover(death: (typeof DEATHS)[string], options: F
   void (async () => {
     for await (const batch of observer.watch({ prefix: '' })) {
       const events = batch.kind === 'events' ? batch.events : [];
-      if (events.some((one) => one.kind === 'delete' && one.cause === 'leaseExpired')) times.expiry = cluster.now - diedAt;
+      if (events.some((one) => one.kind === 'delete' && one.cause === 'leaseExpired'))
+        times.expiry = cluster.now - diedAt;
     }
   })();
   await death(fleet, () => {

@@ -23,14 +23,21 @@ describe.runIf(needsHistory())('the current SDK and that of 0.6.0', () => {
   describe.each(OUTAGES)('after %s', (kind) => {
     const connectOf = (name: string): typeof connect => (name === 'd' ? released : connect);
 
-    it.each([0, 6_000])('keep their partitions if the old worker is last (rebalanceDelay: %i)', async (rebalanceDelay) => {
-      const { cluster, owners, lists, outage, reconnect } = await startFleet({ count: 12, rebalanceDelay, connectOf });
-      const before = [...owners];
-      await outage(kind);
-      await reconnect(['caller', ...NAMES], 1_800);
-      await cluster.advance(20_000);
-      expect([owners, new Set(lists)]).toEqual([before, new Set(['abcd', 'abcd stale'])]);
-    });
+    it.each([0, 6_000])(
+      'keep their partitions if the old worker is last (rebalanceDelay: %i)',
+      async (rebalanceDelay) => {
+        const { cluster, owners, lists, outage, reconnect } = await startFleet({
+          count: 12,
+          rebalanceDelay,
+          connectOf,
+        });
+        const before = [...owners];
+        await outage(kind);
+        await reconnect(['caller', ...NAMES], 1_800);
+        await cluster.advance(20_000);
+        expect([owners, new Set(lists)]).toEqual([before, new Set(['abcd', 'abcd stale'])]);
+      },
+    );
 
     it.each(['dabc', 'adbc'])('get even shares if they return in the order %s', async (order) => {
       const { cluster, owners, outage, reconnect } = await startFleet({ count: 12, connectOf });

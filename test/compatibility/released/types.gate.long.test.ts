@@ -143,7 +143,10 @@ afterAll(() => {
 describe.each(releases)('the types of release %s', (release) => {
   it('have gained no required field and no union member, and have lost nothing', () => {
     const current = entryPoints('current');
-    const changes = changesOf([...entryPoints(release)].map(([name, file]) => [file, current.get(name) ?? name]), release === releases.at(-1));
+    const changes = changesOf(
+      [...entryPoints(release)].map(([name, file]) => [file, current.get(name) ?? name]),
+      release === releases.at(-1),
+    );
     const accepted = NEW_CLASS_MEMBERS.map((name) => `${name}: new class member`);
     expect(changes.filter((change) => !accepted.includes(change))).toEqual([]);
   });

@@ -68,14 +68,19 @@ function passesOn(name: string, run: Start<Handle>): Recipe {
 }
 
 /** Each worker finishes work that no other process can take, early in the outage. */
-function recordsFinished(start: Start, isRecorded: (client: Client, name: string) => Promise<boolean>): Recipe {
-  return async ({ returning, caller, began }) => {
+function recordsFinished(
+  start: Start,
+  isRecorded: (client: Client, name: string) => Promise<boolean>,
+  repeatsAfterExpiry = false,
+): Recipe {
+  return async ({ returning, caller, began, fault, ms }) => {
+    const repeats = repeatsAfterExpiry && fault === 'a broken path' && ms > TTL_MS;
     const runs: string[] = [];
     for (const { name, client, keep, sleep } of returning) {
       keep(start(client, `finished-${name}`, () => began.then(() => sleep(500)).then(() => void runs.push(name))));
     }
     return async () => {
-      expect(runs.toSorted()).toEqual(returning.map(({ name }) => name).toSorted());
+      expect(runs.toSorted()).toEqual(returning.flatMap(({ name }) => (repeats ? [name, name] : name)).toSorted());
       for (const { name } of returning) expect(await isRecorded(caller.client, `finished-${name}`), name).toBe(true);
     };
   };
@@ -141,6 +146,8 @@ export const recipes: Readonly<Record<string, Recipe>> = {
   'a finished feed batch': recordsFinished(
     batch,
     async (client, name) => (await client.kv.get(`feed/${name}/cursor`)) !== null,
+    // Once the lock has expired, another consumer may have repeated a part of the batch, which would undo its later events.
+    true,
   ),
 
   'a job that times out': survivesTimeout(job),

@@ -10,7 +10,11 @@ describe.each(OUTAGES)('partitions after %s', (kind) => {
     async (options) => {
       const { cluster, owners, seen, outage, reconnect } = await startFleet(options);
       const before = [...owners];
-      for (const [order, gapMs] of [['abcd', 2_000], ['dbca', 2_000], ['cadb', 0]] as const) {
+      for (const [order, gapMs] of [
+        ['abcd', 2_000],
+        ['dbca', 2_000],
+        ['cadb', 0],
+      ] as const) {
         seen.starts = 0;
         await outage(kind);
         await reconnect(order, gapMs);
@@ -21,15 +25,18 @@ describe.each(OUTAGES)('partitions after %s', (kind) => {
     },
   );
 
-  it.each([0, 6_000])('move only from a worker that stays away for a TTL (rebalanceDelay: %i)', async (rebalanceDelay) => {
-    const { cluster, owners, seen, outage, reconnect } = await startFleet({ rebalanceDelay });
-    const returned = owners.map((name) => (name === 'b' ? '' : name));
-    await outage(kind);
-    await reconnect('dac', 3_000);
-    expect(owners).toEqual(returned);
-    await cluster.advance(5_000 + rebalanceDelay);
-    expect([owners.includes(''), seen.starts]).toEqual([false, owners.length]);
-  });
+  it.each([0, 6_000])(
+    'move only from a worker that stays away for a TTL (rebalanceDelay: %i)',
+    async (rebalanceDelay) => {
+      const { cluster, owners, seen, outage, reconnect } = await startFleet({ rebalanceDelay });
+      const returned = owners.map((name) => (name === 'b' ? '' : name));
+      await outage(kind);
+      await reconnect('dac', 3_000);
+      expect(owners).toEqual(returned);
+      await cluster.advance(5_000 + rebalanceDelay);
+      expect([owners.includes(''), seen.starts]).toEqual([false, owners.length]);
+    },
+  );
 
   it('stay in place if a second outage interrupts the return', async () => {
     const { cluster, owners, outage, reconnect } = await startFleet();
