@@ -95,6 +95,7 @@ const ofLease: Rows<Lease> = {
   assertAlive: nothing,
   whenHeld: nothing,
   whenDecided: nothing,
+  postponeRevocation: nothing,
   end: nothing,
   giveUp: nothing,
   discard: nothing,

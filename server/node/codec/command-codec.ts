@@ -269,10 +269,6 @@ function acquireFromWire({ wish, mayWait, steals }: wire.GrantAcquireCommand): C
   return steals ? { ...command, steals } : command;
 }
 
-function leaseGrantFromWire(value: WireValue<'leaseGrant'>): Command {
-  return { kind: 'leaseGrant', id: value.id, ttlMs: safeInteger(value.ttlMs), ...outageGraceOf(value) };
-}
-
 function revokeFromWire({ id, isForced, isLost }: WireValue<'leaseRevoke'>): Command {
   return { kind: 'leaseRevoke', id, ...(isForced && { isForced }), ...(isLost && { isLost }) };
 }
