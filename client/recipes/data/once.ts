@@ -5,7 +5,7 @@ import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, waitAtMost } from '../../calls/waiting.js';
+import { type TimeLeft, timeLeft, waitAtMost } from '../../calls/waiting.js';
 import {
   CALL_OPTIONS,
   checkOptions,
@@ -139,23 +139,6 @@ export async function runOnce<Result>(
       throw error;
     }
   };
-  const acquire = async (own: AcquireOptions): Promise<Grant> => {
-    const grant = await mutex.acquire(own);
-    if (!ownCallbacks.hasEarlier(work) || grant.entry(key) !== null) return grant;
-    // The earlier call may need the lock to store its result.
-    grant.leave(deps.timeoutMs).catch(() => undefined);
-    // After a stop, the next request rejects with the usual error.
-    await deps.tasks.untilClosing(signal, (until) =>
-      waitAtMost(deps.clock, left().timeout ?? Infinity, ownCallbacks.waitForEarlier(deps, work, until)),
-    );
-    if ((left().timeout ?? Infinity) <= 0)
-      throw new QuorateError('DEADLINE_EXCEEDED', {
-        outcome: 'notApplied',
-        timeoutReason: 'held',
-        detail: `${work} is still running`,
-      });
-    return acquire({ ...own, timeout: Math.max(1, left().timeout ?? Infinity) });
-  };
   try {
     const acquiring = {
       // The read may have used up the timeout, and a mutex accepts only a positive one.
@@ -168,7 +151,8 @@ export async function runOnce<Result>(
       ...lockOptions,
     };
     const call = { keys: mutex.keys, body, options: acquiring, isRecorded: true };
-    if (stored === undefined) await runUnder(deps, call, acquire);
+    if (stored === undefined)
+      await runUnder(deps, call, (own) => acquireAfterEarlier(deps, { key, mutex, work, left }, own));
   } catch (error) {
     leave?.();
     if (recording !== undefined) await waitAtMost(deps.clock, left().timeout ?? Infinity, recording, signal);
@@ -209,4 +193,29 @@ function checkJson(policy: OptionPolicy, key: string, result: unknown): void {
 
 function anyValue<Value>(): StandardSchema<Value, Value> {
   return { '~standard': { version: 1, vendor: 'quorate', validate: (value) => ({ value: value as Value }) } };
+}
+
+/** Acquires the lock, but first waits for this client's earlier function of the key, if that has outlived an outage. */
+async function acquireAfterEarlier(
+  deps: RunDeps,
+  call: Pick<OnceCall, 'key' | 'mutex'> & { readonly work: string; readonly left: TimeLeft },
+  own: AcquireOptions,
+): Promise<Grant> {
+  const { key, mutex, work, left } = call;
+  const { ownCallbacks } = deps.tasks;
+  const grant = await mutex.acquire(own);
+  if (!ownCallbacks.hasEarlier(work) || grant.entry(key) !== null) return grant;
+  // The earlier call may need the lock to store its result.
+  grant.leave(deps.timeoutMs).catch(() => undefined);
+  // After a stop, the next request rejects with the usual error.
+  await deps.tasks.untilClosing(own.signal, (until) =>
+    waitAtMost(deps.clock, left().timeout ?? Infinity, ownCallbacks.waitForEarlier(deps, work, until)),
+  );
+  if ((left().timeout ?? Infinity) <= 0)
+    throw new QuorateError('DEADLINE_EXCEEDED', {
+      outcome: 'notApplied',
+      timeoutReason: 'held',
+      detail: `${work} is still running`,
+    });
+  return acquireAfterEarlier(deps, call, { ...own, timeout: Math.max(1, left().timeout ?? Infinity) });
 }
