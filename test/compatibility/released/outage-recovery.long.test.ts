@@ -1,6 +1,7 @@
 /** Runs the SDK of 0.6.0 on virtual time, beside the current SDK and as the baseline for failover times. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
+import { waitFor } from '../../client/fixture.js';
 import { DEATHS, measureFailover, NAMES, OUTAGES, startFleet } from '../../client/recipes/fleet.js';
 import { needsHistory, releasedSdk } from './old-release.js';
 
@@ -33,7 +34,11 @@ describe.runIf(needsHistory())('the current SDK and that of 0.6.0', () => {
         });
         const before = [...owners];
         await outage(kind);
-        await reconnect(['caller', ...NAMES], 1_800);
+        // Each client dials after its own backoff. The pause lets that of `d` end while the others return.
+        cluster.pause('d');
+        await reconnect(['caller', ...NAMES], 0);
+        await waitFor(cluster, () => before.every((name, index) => name === 'd' || owners[index] === name));
+        cluster.resume('d');
         await cluster.advance(20_000);
         expect([owners, new Set(lists)]).toEqual([before, new Set(['abcd', 'abcd stale'])]);
       },

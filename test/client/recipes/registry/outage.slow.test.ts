@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { servicePrefix } from '../../../../common/recipes/registry.js';
 import { registerResolver } from '../../../../client/index.js';
 import { NAMES, OUTAGES, startFleet } from '../fleet.js';
 
@@ -51,15 +52,19 @@ describe('a caller that returns from an outage before the instances', () => {
   });
 
   it('drops at once those that drain or close, before or after the outage', async () => {
-    const { cluster, lists, registrations, outage, reconnect } = await startFleet();
+    const { cluster, caller, lists, registrations, outage, reconnect } = await startFleet();
     const [a, b, c] = registrations;
     const heal = cluster.isolate('caller');
     await cluster.advanceUntil(Promise.all([a?.drain(), b?.close()]));
     await outage('a broken path');
     heal();
-    await reconnect(['caller', 'c'], 3_000);
+    await reconnect(['caller', 'c'], 500);
+    // Until an instance has registered again, it has no key whose deletion could inform the caller.
+    while ((await cluster.advanceUntil(caller.kv.count({ prefix: servicePrefix('api') }, { timeout: 20_000 }))) === 0)
+      await cluster.advance(500);
+    await cluster.advance(1_000);
     expect(lists.at(-1)).toBe('cd stale');
-    await c?.close();
+    await cluster.advanceUntil(Promise.resolve(c?.close()));
     await cluster.advance(50);
     expect(lists.at(-1)).toBe('d stale');
   });

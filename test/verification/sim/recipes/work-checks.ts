@@ -122,9 +122,16 @@ export class WorkChecks {
     return this.#fedTo >= last ? undefined : `the feed is at revision ${this.#fedTo}, and the log at ${last}`;
   }
 
+  /** Returns whether the worker on `lease` had replaced its own key before `revision`, to continue on a new lease. */
+  #hasMoved(lease: bigint, revision: number): boolean {
+    const events = this.eventsOf('partitions/p/workers/');
+    const deletedAt = events.find(({ type, prevKv }) => type !== 'put' && prevKv?.lease === lease)?.revision.main;
+    return events.some(({ type, revision: { main } }) => type === 'put' && main === deletedAt && main < revision);
+  }
+
   judge(): void {
-    for (const { kv, type, prevKv } of this.eventsOf('partitions/p/owners/'))
-      if (type === 'put' && prevKv !== undefined)
+    for (const { kv, type, prevKv, revision } of this.eventsOf('partitions/p/owners/'))
+      if (type === 'put' && prevKv !== undefined && !this.#hasMoved(prevKv.lease, revision.main))
         this.#findings.add('work-two-owners', `${kv.key} was taken from its owner`);
     for (const { kv } of this.eventsOf('done/'))
       if (kv.version > 1) this.#findings.add('work-job-twice', `the transaction that acknowledges ${kv.key} ran twice`);
