@@ -94,6 +94,7 @@ function lease(): Lease {
     signal,
     state: 'held',
     locks: new LeaseLocks(),
+    hasLapsedSince: () => false,
     assertAlive: () => undefined,
     proveAlive: () => () => true,
     giveUp: async () => undefined,

@@ -31,9 +31,11 @@ describe.each(OUTAGES)('partitions after %s', (kind) => {
       const { cluster, owners, seen, outage, reconnect } = await startFleet({ rebalanceDelay });
       const returned = owners.map((name) => (name === 'b' ? '' : name));
       await outage(kind);
-      await reconnect('dac', 3_000);
+      // Each client dials after its own backoff, of up to 8 s.
+      await reconnect('dac', 0);
+      await cluster.advance(9_000);
       expect(owners).toEqual(returned);
-      await cluster.advance(5_000 + rebalanceDelay);
+      await cluster.advance(10_000 + rebalanceDelay);
       expect([owners.includes(''), seen.starts]).toEqual([false, owners.length]);
     },
   );
