@@ -37,7 +37,9 @@ const frames = {
 };
 
 const context = new CallContext<Task>();
-const signalHandlers = new SignalHandlers(enclosingTasks);
+/** The running tasks of all clients that have `external`. */
+const externalTasks = new Set<Task>();
+const signalHandlers = new SignalHandlers(() => [...enclosingTasks(), ...currentExternalTasks()]);
 /** The client of each task that has `isRecorded`. */
 const recorders = new WeakMap<Task, RunningTasks>();
 
@@ -63,8 +65,6 @@ export class RunningTasks {
   readonly #workers = new WeakSet<Task>();
   /** The tasks that have called `close`. They must not wait for each other. */
   readonly #closers = new Set<Task>();
-  /** The running tasks that have `external`. */
-  readonly #external = new Set<Task>();
   readonly #stopping = new AbortController();
   readonly #linked = new WeakMap<AbortSignal, AbortSignal>();
   #changed: Deferred<void> | undefined;
@@ -168,7 +168,7 @@ export class RunningTasks {
 
   /** Returns the tasks of all clients in whose async context the current code runs. */
   enclosing(): readonly Task[] {
-    return withParents([...enclosingTasks(), ...[...this.#external].filter(({ external }) => external?.isCurrent())]);
+    return withParents([...enclosingTasks(), ...currentExternalTasks().filter((task) => this.has(task))]);
   }
 
   /** Returns those of `enclosing` that this client waits for. */
@@ -216,7 +216,7 @@ export class RunningTasks {
   remove(task: Task): void {
     this.#running.delete(task);
     this.#closers.delete(task);
-    this.#external.delete(task);
+    externalTasks.delete(task);
     this.#notify();
   }
 
@@ -238,7 +238,7 @@ export class RunningTasks {
     this.#running.add(task);
     if (!this.#isClosed) this.#stopObserving ??= signalHandlers.observe();
     if (task.isRecorded === true) recorders.set(task, this);
-    if (task.external !== undefined) this.#external.add(task);
+    if (task.external !== undefined) externalTasks.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
   }
 
@@ -246,6 +246,10 @@ export class RunningTasks {
     this.#changed?.resolve();
     this.#changed = undefined;
   }
+}
+
+function currentExternalTasks(): readonly Task[] {
+  return [...externalTasks].filter(({ external }) => external?.isCurrent());
 }
 
 function withParents(tasks: readonly Task[]): readonly Task[] {

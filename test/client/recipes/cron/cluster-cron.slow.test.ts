@@ -70,6 +70,21 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       expect(new Set(job.skips.map(({ reason }) => reason))).toEqual(new Set(['not-elected']));
     });
 
+    it('closes the client at the timeout of a close in the signal handler of a job', async () => {
+      const client = await newClient();
+      const leases = createDeferred<number>();
+      const close = (): void => void client.close({ timeout: 100 }).then(() => leases.resolve(client.stats().leases));
+      const job = newJob(async () => {
+        // Node.js calls a signal handler in the async context of its registration.
+        process.on('SIGHUP', close);
+        close();
+        await leases.promise;
+        process.off('SIGHUP', close);
+      });
+      await job.on(client);
+      expect(await leases.promise).toBe(0);
+    });
+
     it('lets the job of a closing instance finish, and continues on another instance', async () => {
       const ended = createDeferred<void>();
       const job = newJob(() => (job.starts.length === 1 ? ended.promise : undefined));
