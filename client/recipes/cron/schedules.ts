@@ -171,7 +171,7 @@ export class Schedules {
     const given = specFrom(options);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
     const { replace = false } = options;
-    const local = localOptionsFrom(options);
+    const local = localOptionsFrom(this.#deps, options);
     if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
@@ -188,7 +188,7 @@ export class Schedules {
     await loadParser();
     checkName(name);
     checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
-    const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(options) };
+    const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(this.#deps, options) };
     this.#warn(name, timezoneWarning(policy.timezone));
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));
   }

@@ -2,10 +2,11 @@
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
-import { checkInteger, checkMs } from '../../core/numbers.js';
-import type { NamesOf } from '../../core/option-names.js';
+import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
+import { checkInteger } from '../../core/numbers.js';
+import { type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
-import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';
@@ -105,9 +106,14 @@ const RETRIES_MAX = 100;
 const RULE_LENGTH_MAX = 1_000;
 const TTL_MS = 10_000;
 
-export function localOptionsFrom(options: Pick<CronOptions, keyof LocalOptions>): LocalOptions {
-  const ttl = options.ttl ?? TTL_MS;
-  checkMs('ttl', ttl);
+export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions, keyof LocalOptions>): LocalOptions {
+  let ttl = options.ttl ?? TTL_MS;
+  if (!(typeof ttl === 'number' && ttl > 0 && ttl <= TTL_MS_MAX)) {
+    // Releases before 0.7.0 ignore any `ttl` with a warning.
+    const detail = `the ttl of a schedule must be above 0 and at most ${TTL_MS_MAX} ms, not ${textOf(ttl)}`;
+    warnOrThrow(policy, 'ttl of a schedule', invalidArgument(detail));
+    ttl = TTL_MS;
+  }
   checkStopTimeout(options.stopTimeout);
   return { ttl, stopTimeout: options.stopTimeout, outageGrace: outageGraceOf(options) };
 }

@@ -124,8 +124,9 @@ export async function runOnce<Result>(
         key,
         grant,
         storing,
-        write: put(key, result, { ttl }),
-        acquire: () => mutex.acquire(lockOptions),
+        result,
+        ttl,
+        acquire: (timeout: number) => mutex.acquire({ ...lockOptions, timeout }),
       };
       const end = ownCallbacks.begin(work, grant.heldOn);
       recording = storeThroughOutage(deps, finished).then(end, end);

@@ -163,7 +163,7 @@ export class Attempt<Value> {
     });
     const run = (): unknown => runObserved(logger, describe, () => settings.run(given));
     try {
-      await this.#supervise(() => tasks.ownCallbacks.run(work, worker.lease, run));
+      await tasks.ownCallbacks.run(work, worker.lease, () => this.#supervise(run));
     } catch (error) {
       if (this.#ack !== 'applied') {
         // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.

@@ -169,6 +169,63 @@ it('once keeps its timeout while it waits for its own earlier function', async (
   expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied', timeoutReason: 'held' });
 });
 
+it('a job does not wait for a callback that its jobTimeout has ended before an outage', async () => {
+  const { cluster, calls } = await begin(async (client, body) => {
+    await queueOf(client).add(1);
+    await queueOf(client).process(body, { jobTimeout: 2_000, backoff: 5_000 });
+  });
+  await cluster.advance(3_000);
+  const mend = outages.isolation(cluster);
+  await cluster.advance(15_000);
+  mend();
+  await cluster.advance(15_000);
+  expect(calls).toHaveLength(2);
+});
+
+describe('the late result of once', () => {
+  /** Isolates the runner for a minute from the return of its function, and then waits for 20 s. */
+  async function delayResult(options: { ttl?: number }, meanwhile?: (other: Client) => Promise<unknown>) {
+    const fixture = await begin((client, body) => client.once('work', body, options));
+    const { cluster, other, finish } = fixture;
+    const mend = outages.isolation(cluster);
+    finish.resolve();
+    meanwhile?.(other).catch(() => undefined);
+    await cluster.advance(60_000);
+    mend();
+    await cluster.advance(20_000);
+    return { ...fixture, isStored: async () => (await other.kv.get('once/work')) !== null };
+  }
+
+  it('does not keep its call waiting for the next runner', async () => {
+    const { errors } = await delayResult({}, (other) => other.once('work', never));
+    expect(errors).toMatchObject([{ code: 'GRANT_LOST' }]);
+  });
+
+  it('does not follow a newer result that was deleted', async () => {
+    const { isStored } = await delayResult({}, (other) =>
+      other.once('work', () => 1).then(() => other.kv.delete('once/work')),
+    );
+    expect(await isStored()).toBe(false);
+  });
+
+  it.each([false, true])('is stored after writes to other keys (compacted: %s)', async (isCompacted) => {
+    const { isStored } = await delayResult({}, async (other) => {
+      await other.kv.put('a', '');
+      const { revision } = await other.kv.put('b', '');
+      await other.kv.put('c', '');
+      if (isCompacted) await other.kv.compact(revision);
+    });
+    expect(await isStored()).toBe(true);
+  });
+
+  it.each([40_000, 100_000])('counts a ttl of %i ms from the return of the function', async (ttl) => {
+    const { cluster, isStored } = await delayResult({ ttl });
+    expect(await isStored()).toBe(ttl > 80_000);
+    await cluster.advance(50_000);
+    expect(await isStored()).toBe(false);
+  });
+});
+
 describe.each(['job', 'feed'] as const)('an unreachable error in a %s', (name) => {
   it('is a failure while the client is connected', async () => {
     const { cluster, calls, finish } = await begin(recipes[name]);
@@ -204,9 +261,9 @@ describe('the ttl of a schedule', () => {
     expect(await other.schedules.history('work')).toMatchObject([{ state: 'succeeded' }]);
   });
 
-  it('must be positive', async () => {
-    const { client } = await startWithClients();
-    await expect(cronWith({ ttl: -1 })(client, never)).rejects.toThrow('ttl must be above 0');
+  it.each([0, Infinity, '1h'])('is ignored with a warning if shared options set it to %s', async (ttl) => {
+    const { cluster } = await begin(cronWith({ ttl: ttl as number }));
+    expect(String(cluster.timeline)).toContain('the ttl of a schedule must be above 0');
   });
 });
 
