@@ -67,6 +67,24 @@ interface OnceCall {
   readonly onceResults: OnceResults;
 }
 
+interface RunSteps<Result> {
+  readonly key: string;
+  readonly work: string;
+  readonly ttl: number | undefined;
+  readonly run: OnceFunction<Result>;
+  readonly read: (limits: CallOptions) => Promise<KeyValue | null>;
+  readonly acquire: (timeout: number) => Promise<Grant>;
+  readonly encode: (result: Result) => Promise<string | Uint8Array>;
+}
+
+/** The state of a call, which it also needs after an error. */
+interface Progress<Result> {
+  stored: KeyValue['value'] | undefined;
+  returned?: Result;
+  /** Resolves when the client has stored the result or given up. It can outlast the call. */
+  recording?: Promise<void>;
+}
+
 export async function runOnce<Result>(
   deps: RecipeDeps & RunDeps,
   { key, mutex, admission, onceResults }: OnceCall,
@@ -93,78 +111,79 @@ export async function runOnce<Result>(
       return entry;
     }),
   );
-  let stored = (await firstRead.catch(throwWithTimeoutReason))?.value;
-  let returned: Result | undefined;
-  const { ownCallbacks } = deps.tasks;
+  const progress: Progress<Result> = { stored: (await firstRead.catch(throwWithTimeoutReason))?.value };
   const work = `the function of ${JSON.stringify(key)}`;
   const lockOptions = {
     ...(lockTtl !== undefined && { ttl: lockTtl }),
     ...(outageGrace !== undefined && { outageGrace }),
   };
-  /** Resolves when the client has stored the result or given up. It can outlast the call. */
-  let recording: Promise<void> | undefined;
-  const body = async (grant: Grant): Promise<void> => {
-    stored = grant.entry(key)?.value;
-    if (stored !== undefined) return;
-    const release = retryableReleaseOp(grant, deps.timeoutMs);
-    grant.releaseOp = (): never => {
-      throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
-    };
-    const onReturned = detectEarlyReturn(deps.logger, 'a function of client.once', grant.stopSignal);
-    returned = await ownCallbacks.run(work, grant.heldOn, () => run(grant));
-    const result = bufferFrom(await values.encode(returned));
-    const guarded = deps.txn().require(grant).if(cmp(key).absent());
-    const store = guarded.then(put(key, result, { ttl }), release).else(get(key));
-    const isOwner = grant.state === 'held' || grant.state === 'jeopardy';
-    // This is retried for as long as the lock is held.
-    const storing = commitWithRetries(deps, { retryIf: isTransient }, store);
-    if (isOwner) {
-      onReturned();
-      const finished = {
-        key,
-        grant,
-        storing,
-        result,
-        ttl,
-        acquire: (timeout: number) => mutex.acquire({ ...lockOptions, timeout }),
-      };
-      const end = ownCallbacks.begin(work, grant.heldOn);
-      recording = storeThroughOutage(deps, finished).then(end, end);
-    }
-    try {
-      const { ok, results } = await storing;
-      stored = ok ? ownCopy(result) : results[0]?.value;
-    } catch (error) {
-      // The retry of an applied transaction finds the lock gone. This read outlasts the call's timeout and `close`.
-      if (grant.wasRemoved) stored = (await read({ timeout: deps.timeoutMs }).catch(() => null))?.value;
-      throw error;
-    }
-  };
+  const acquire = (timeout: number): Promise<Grant> => mutex.acquire({ ...lockOptions, timeout });
+  const steps = { key, work, ttl, run, read, acquire, encode: (result: Result) => values.encode(result) };
+  const body = (grant: Grant): Promise<void> => runAndStore(deps, grant, steps, progress);
   try {
     const acquiring = {
       // The read may have used up the timeout, and a mutex accepts only a positive one.
       timeout: Math.max(1, left().timeout ?? Infinity),
       read: [key],
       [ADMITTED]: leave,
-      [WHILE_CROWDED]: onceResults.unlessStored(key, (value) => (stored = value)),
+      [WHILE_CROWDED]: onceResults.unlessStored(key, (value) => (progress.stored = value)),
       ...(signal && { signal }),
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...lockOptions,
     };
     const call = { keys: mutex.keys, body, options: acquiring, isRecorded: true };
-    if (stored === undefined)
+    if (progress.stored === undefined)
       await runUnder(deps, call, (own) => acquireAfterEarlier(deps, { key, mutex, work, left }, own));
   } catch (error) {
     leave?.();
-    if (recording !== undefined) await waitAtMost(deps.clock, left().timeout ?? Infinity, recording, signal);
+    if (progress.recording !== undefined)
+      await waitAtMost(deps.clock, left().timeout ?? Infinity, progress.recording, signal);
     // The result may have been stored just before the lock was lost, or by the next runner.
-    if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read(left()).catch(() => null))?.value;
-    if (stored === undefined) throw error;
+    if (isLoss(error) || isQuorateError(error, 'FENCED'))
+      progress.stored ??= (await read(left()).catch(() => null))?.value;
+    if (progress.stored === undefined) throw error;
   }
-  assert(stored !== undefined, 'a run has stored its result');
+  assert(progress.stored !== undefined, 'a run has stored its result');
   // This check follows the write, so that its error does not make the next call run the function again.
-  if (options.value === undefined && options.codec === undefined) checkJson(deps, key, returned);
-  return values.decode(stored, key);
+  if (options.value === undefined && options.codec === undefined) checkJson(deps, key, progress.returned);
+  return values.decode(progress.stored, key);
+}
+
+/** Runs the function under `grant` and stores its result, unless the key has one. */
+async function runAndStore<Result>(
+  deps: RecipeDeps & RunDeps,
+  grant: Grant,
+  { key, work, ttl, run, read, acquire, encode }: RunSteps<Result>,
+  progress: Progress<Result>,
+): Promise<void> {
+  const { ownCallbacks } = deps.tasks;
+  progress.stored = grant.entry(key)?.value;
+  if (progress.stored !== undefined) return;
+  const release = retryableReleaseOp(grant, deps.timeoutMs);
+  grant.releaseOp = (): never => {
+    throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
+  };
+  const onReturned = detectEarlyReturn(deps.logger, 'a function of client.once', grant.stopSignal);
+  progress.returned = await ownCallbacks.run(work, grant.heldOn, () => run(grant));
+  const result = bufferFrom(await encode(progress.returned));
+  const guarded = deps.txn().require(grant).if(cmp(key).absent());
+  const store = guarded.then(put(key, result, { ttl }), release).else(get(key));
+  const isOwner = grant.state === 'held' || grant.state === 'jeopardy';
+  // This is retried for as long as the lock is held.
+  const storing = commitWithRetries(deps, { retryIf: isTransient }, store);
+  if (isOwner) {
+    onReturned();
+    const end = ownCallbacks.begin(work, grant.heldOn);
+    progress.recording = storeThroughOutage(deps, { key, grant, storing, result, ttl, acquire }).then(end, end);
+  }
+  try {
+    const { ok, results } = await storing;
+    progress.stored = ok ? ownCopy(result) : results[0]?.value;
+  } catch (error) {
+    // The retry of an applied transaction finds the lock gone. This read outlasts the call's timeout and `close`.
+    if (grant.wasRemoved) progress.stored = (await read({ timeout: deps.timeoutMs }).catch(() => null))?.value;
+    throw error;
+  }
 }
 
 /**

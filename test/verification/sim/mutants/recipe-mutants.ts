@@ -44,7 +44,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   {
     name: 'result of once not read under the lock',
     hazard: 'A caller that waited for the runner runs the function again.',
-    replacements: [{ file: ONCE, find: '    if (stored !== undefined) return;\n', replace: '' }],
+    replacements: [{ file: ONCE, find: '  if (progress.stored !== undefined) return;\n', replace: '' }],
   },
   {
     name: 'chunk of permits not cut at the limit',
