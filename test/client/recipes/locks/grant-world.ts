@@ -87,6 +87,7 @@ export class GrantWorld {
       caller: this.#caller,
       leaseKeeper: { release: ignore },
       tasks: new RunningTasks(),
+      state: () => 'connected',
       timeoutMs: CALL_MS,
     };
     const graceMs = variant.isBound ? 100 : undefined;
