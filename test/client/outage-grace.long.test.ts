@@ -1,6 +1,7 @@
 /** Tests `outageGrace` with real members: in the renewer thread, with etcd, and with members that lack feature level 8. */
-import { connect } from '@quorate/client';
+import { resolve } from 'node:path';
 import { describe, it, vi } from 'vitest';
+import type * as Sdk from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
 import { withCluster } from '../harness/cluster.js';
@@ -15,6 +16,8 @@ describe.runIf(requirePeer('etcd 3.4', 'quorate') && needsHistory()).concurrent(
     'outlasts a restart of $program with $older older members and the renewer $leaseRenewer',
     { timeout: 600_000 },
     async ({ program, leaseRenewer, older, warnings }, { expect }) => {
+      // Only the build has the script of the renewer thread.
+      const { connect }: typeof Sdk = await import(resolve(import.meta.dirname, '../../client/dist/index.js'));
       const main = older > 0 ? await buildRelease('1e92becd') : quorateMain;
       await withCluster({ program, main }, async (cluster) => {
         const stop = () => Promise.all(cluster.members.map((member) => (member.kill(), member.exited())));
