@@ -34,7 +34,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await page.getByLabel('New value').fill('goodbye');
     await page.getByRole('button', { name: 'Save', exact: true }).click();
     await page.locator('pre', { hasText: 'goodbye' }).waitFor();
-    expect((await client.kv.get('greeting'))?.text()).toBe('goodbye');
+    await expect.poll(async () => (await client.kv.get('greeting'))?.text()).toBe('goodbye');
     expect(errors).toEqual([]);
   });
 });
