@@ -106,7 +106,7 @@ async function performOne(
     try {
       if (policy.overlap !== 'allow') await deps.tasks.ownCallbacks.waitForEarlier(deps, ownerOf(args.name), signal);
       if (use.lease.isInGrace) await outlastGrace(use.lease, signal);
-      end = isInTime(attempt) ? await jobEnd(args, attempt, grant, use) : { state: 'missed' };
+      end = isInTime(attempt) ? await jobEnd(args, attempt, grant) : { state: 'missed' };
     } catch (error) {
       await grant.leave(deps.timeoutMs).catch(() => undefined);
       throw error;
@@ -132,7 +132,7 @@ async function performOne(
 }
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
-async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant, { lease }: LeaseUse): Promise<RunEnd> {
+async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<RunEnd> {
   const { now, signal } = args;
   const { token } = grant;
   const startedAt = now();
@@ -147,7 +147,7 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant, { lease }: 
     return { ...ended('failed'), error: firstLine(error) };
   }
   const end = ended('succeeded');
-  if (lease.isInGrace) await outlastGrace(lease, signal);
+  if (grant.heldOn.isInGrace) await outlastGrace(grant.heldOn, signal);
   if (grant.state !== 'lost') return end;
   return { ...end, state: 'failed', error: 'GRANT_LOST: another instance may have run it meanwhile' };
 }

@@ -348,9 +348,7 @@ async function confirm(
     await lease.whenHeld({ signal: attempt.signal, timeout: left() });
     checked = lease.lapses;
     const isHeld = await underLease(lease, attempt.signal, (signal) =>
-      withRetries(deps, { signal, timeout: left(), retryIf: isUnavailable }, (options) =>
-        isStillHeld(deps, held, options),
-      ),
+      withRetries(deps, { signal, timeout: left() }, (options) => isStillHeld(deps, held, options)),
     );
     if (!isHeld) throw new QuorateError('GRANT_LOST', { detail: 'the lock was removed during an outage' });
   }

@@ -265,7 +265,8 @@ export class Election {
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
         return { kind: 'lost' };
       }
-      const isOutage = grant.outlastsOutage && options.signal?.aborted !== true && isUnreachable(this.#deps, error);
+      const isOutage =
+        grant.heldOn.outage !== undefined && options.signal?.aborted !== true && isUnreachable(this.#deps, error);
       if (isOutage) this.#deps.logger.warn(`the leader of ${grant.label} campaigns again: ${messageOf(error)}`);
       await grant.leave(this.#deps.timeoutMs).catch(() => undefined);
       if (isOutage) return { kind: 'lost' };

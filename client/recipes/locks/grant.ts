@@ -383,11 +383,6 @@ export class Grant implements AsyncDisposable {
     return this.#lease;
   }
 
-  /** @internal @hidden Whether the lock has `outageGrace`. */
-  get outlastsOutage(): boolean {
-    return this.#lease.outage !== undefined;
-  }
-
   /** @internal */
   async proclaim(value: Buffer, options: CallOptions): Promise<void> {
     checkOptions(this.#args.deps, 'term.proclaim', options, CALL_OPTIONS);

@@ -1,5 +1,5 @@
 /**
- * What a worker remembers across its leases, so that an outage moves no partition.
+ * Records a worker's partitions and lost leases, so that the worker can reclaim its partitions after an outage.
  *
  * After a restart of the members, the lost lease still exists, and the worker moves its keys to the new lease. If all
  * leases have expired, the first worker to return is the oldest. While its record has `returning`, every worker claims

@@ -40,19 +40,23 @@ export class OwnCallbacks {
     return this.#byWork.get(work)?.lease.wasLostInOutage === true;
   }
 
-  /** Waits until the earlier callback ends, `signal` aborts, or `maxMs` have passed since the first wait. Never rejects. */
+  /** Waits until the earlier callback ends, `signal` aborts, or the first wait's time limit has passed. Never rejects. */
   async waitForEarlier(
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
     work: string,
     signal: AbortSignal | undefined,
-    maxMs: number = EARLIER_CALLBACK_MS_MAX,
   ): Promise<void> {
     const callback = this.#byWork.get(work);
     if (callback?.lease.wasLostInOutage !== true) return;
-    const { ended, until } = (callback.wait ??= { ended: createDeferred(), until: clock.now() + maxMs });
+    const { ended, until } = (callback.wait ??= {
+      ended: createDeferred(),
+      until: clock.now() + EARLIER_CALLBACK_MS_MAX,
+    });
     await waitAtMost(clock, until - clock.now(), ended.promise, signal);
     if (signal?.aborted === true || this.#byWork.get(work) !== callback) return;
-    logger.warn(`${work} no longer waits for its earlier callback, which still runs after ${maxMs} ms`);
+    logger.warn(
+      `${work} no longer waits for its earlier callback, which still runs after ${EARLIER_CALLBACK_MS_MAX} ms`,
+    );
     this.#forget(work, callback);
   }
 

@@ -101,7 +101,6 @@ const MEMBER_CHANGES: Readonly<Record<ChangeMemberCommand['change'], wire.Member
 };
 
 type WireCommand = NonNullable<wire.LogCommand['command']>;
-type WireValue<Case> = Extract<WireCommand, { $case: Case }>['value'];
 
 function toWire(command: Command): WireCommand {
   switch (command.kind) {
@@ -269,10 +268,10 @@ function acquireFromWire({ wish, mayWait, steals }: wire.GrantAcquireCommand): C
   return steals ? { ...command, steals } : command;
 }
 
-function revokeFromWire({ id, isForced, isLost }: WireValue<'leaseRevoke'>): Command {
+function revokeFromWire({ id, isForced, isLost }: wire.LeaseRevokeCommand): Command {
   return { kind: 'leaseRevoke', id, ...(isForced && { isForced }), ...(isLost && { isLost }) };
 }
 
-function grantReleaseFromWire({ attempt, to, isLost }: WireValue<'grantRelease'>): Command {
+function grantReleaseFromWire({ attempt, to, isLost }: wire.GrantReleaseCommand): Command {
   return { kind: 'grantRelease', attempt, to, ...(isLost && { isLost }) };
 }
