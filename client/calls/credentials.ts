@@ -36,6 +36,8 @@ export class CredentialSource {
   readonly #logger: Pick<Logger, 'warn'>;
   /** The credentials of the last successful login. They bridge the time in which only the file has a new password. */
   accepted: Credentials | undefined;
+  /** The credentials that `read` last offered although the password file no longer has them. */
+  #previous: Credentials | undefined;
 
   constructor(
     loaded: LoadedCredentials,
@@ -67,12 +69,14 @@ export class CredentialSource {
     const { accepted } = this;
     if (this.file === undefined || accepted === undefined) return current;
     const isListed = current.some(({ user, password }) => user === accepted.user && password === accepted.password);
-    return isListed ? current : [...current, accepted];
+    if (isListed) return current;
+    this.#previous = accepted;
+    return [...current, accepted];
   }
 
   /** Records a successful login with one of the results of `read`. */
   accept(credentials: Credentials): void {
-    if (credentials === this.accepted)
+    if (credentials === this.#previous)
       this.warn('logged in with the previous password, because the cluster rejects the password file', this.file);
     this.accepted = credentials;
   }
