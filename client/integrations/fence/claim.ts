@@ -23,7 +23,12 @@ export interface Claim {
 const NAME_BYTES_MAX = 255;
 
 /** Throws INVALID_ARGUMENT unless the name and token can be stored without loss, so that two names never collide. */
-export function assertClaim({ name, grant }: Claim): void {
+export function assertClaim(claim: Claim): void {
+  if (Object(claim) !== claim) throw wrongType('a claim must be { name, grant }', claim);
+  const { name, grant } = claim;
+  if (typeof name !== 'string') throw wrongType('the name in the claim { name, grant } must be a string', name);
+  if (!hasMethod(grant, 'assertHeld'))
+    throw wrongType('the grant in the claim { name, grant } must be a held lock, with token and assertHeld()', grant);
   const bytes = Buffer.from(name);
   if (bytes.length === 0 || bytes.length > NAME_BYTES_MAX) {
     throw invalidArgument(`the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes`);
@@ -36,9 +41,23 @@ export function assertClaim({ name, grant }: Claim): void {
   }
 }
 
+export function hasMethod(value: unknown, name: string): boolean {
+  return typeof Reflect.get(Object(value), name) === 'function';
+}
+
+/** Returns INVALID_ARGUMENT with the type of `value`. The value itself could be a URL with a password. */
+export function wrongType(rule: string, value: unknown): QuorateError {
+  if (value === undefined || value === null) return invalidArgument(`${rule}, not ${value}`);
+  if (value instanceof Promise) return invalidArgument(`${rule}, not a promise`);
+  return invalidArgument(`${rule}, not ${typeof value === 'object' ? 'this object' : `a ${typeof value}`}`);
+}
+
+const TOKENS_BEGAN_AGAIN =
+  'If no newer holder exists, the tokens began again, as after a restart of `quorate dev` without --data-dir: stop all holders, and delete the stored token (SQL table fences, Redis key fence:NAME)';
+
 export function fencedOff({ name, grant }: Claim): QuorateError {
   return new QuorateError('FENCED', {
-    detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token`,
+    detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token. ${TOKENS_BEGAN_AGAIN}`,
   });
 }
 

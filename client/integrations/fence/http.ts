@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { assertClaim, type Claim } from './claim.js';
+import { assertClaim, type Claim, hasMethod, wrongType } from './claim.js';
 
 const HEADER = 'Fencing-Token';
 
@@ -25,6 +25,8 @@ export function fencingHeader(claim: Claim): { readonly 'Fencing-Token': string 
  * missing, is malformed, or names another resource.
  */
 export function claimOf(headers: IncomingHttpHeaders, name: string): Claim {
+  if (typeof headers !== 'object' || headers === null) throw wrongType('claimOf needs request.headers', headers);
+  if (typeof name !== 'string') throw wrongType('the name of a fence must be a string', name);
   const value = headers[HEADER.toLowerCase()];
   const [, encoded = '', digits = ''] =
     /^([^;,\s]+);([1-9]\d{0,15})$/.exec(typeof value === 'string' ? value : '') ?? [];
@@ -75,6 +77,7 @@ const claims = new WeakMap<IncomingMessage, Claim>();
 export function fenceRequests(
   options: FenceOptions,
 ): (request: IncomingMessage, response: ServerResponse, next: (error?: unknown) => void) => void {
+  if (Object(options) !== options) throw wrongType('fenceRequests needs the options { name, claim }', options);
   const pass = async (request: IncomingMessage): Promise<void> => {
     const name = typeof options.name === 'string' ? options.name : options.name(request);
     const claim = claimOf(request.headers, name);
@@ -82,6 +85,11 @@ export function fenceRequests(
     claims.set(request, claim);
   };
   return (request, response, next) => {
+    if (typeof next !== 'function') throw wrongType('the middleware of fenceRequests needs a next function', next);
+    // These are errors of the service, so the response must not be 400.
+    if (typeof options.name !== 'string' && !hasMethod(options, 'name'))
+      return next(wrongType('the name of fenceRequests must be a string or a function', options.name));
+    if (!hasMethod(options, 'claim')) return next(wrongType('the claim of fenceRequests must be a function', options.claim));
     pass(request).then(
       () => next(),
       (error: unknown) => {

@@ -1,9 +1,10 @@
 /** A sink for `client.feed` that stores the cursor in the same PostgreSQL transaction as the effects of each batch. */
 import { propertyOf, QuorateError } from '../../core/quorate-error.js';
 import type { FeedBatch, FeedSink } from '../../recipes/feed/feed.js';
-import type { FencingGrant } from './claim.js';
+import { type Claim, type FencingGrant, hasMethod, wrongType } from './claim.js';
 import { createPgTables, type PgConnection, type PgConnectionOf, type PgPool } from './postgres.js';
 import { fenced } from './sql.js';
+import { checkTransactionOptions, type FencedTransactionOptions } from './sql-transaction.js';
 
 const CREATE = 'CREATE TABLE IF NOT EXISTS feed_cursors (name text PRIMARY KEY, revision bigint NOT NULL)';
 const LOAD = 'SELECT revision FROM feed_cursors WHERE name = $1';
@@ -26,7 +27,9 @@ interface Position {
 }
 
 /** Creates the tables `feed_cursors` and `fences` that {@link postgresSink} needs, unless they exist. */
-export function createFeedCursors(pool: PgPool): Promise<void> {
+export async function createFeedCursors(pool: PgPool): Promise<void> {
+  const isClient = hasMethod(pool, 'escapeLiteral') && !hasMethod(pool, 'release');
+  if (!hasMethod(pool, 'connect') || isClient) throw wrongType('createFeedCursors needs a pool of pg', pool);
   return createPgTables(pool, CREATE);
 }
 
@@ -34,6 +37,7 @@ export function createFeedCursors(pool: PgPool): Promise<void> {
  * Returns a sink for `feed.consume` that calls `apply` for each batch inside a {@link fenced} transaction, so that its
  * writes through `tx` happen exactly once. Call {@link createFeedCursors} once beforehand. The operations of
  * `batch.commit` take effect after PostgreSQL has committed. A database error rejects `consume`: call it again to resume.
+ * `options` apply to every transaction.
  *
  * @example
  * ```ts
@@ -46,7 +50,14 @@ export function createFeedCursors(pool: PgPool): Promise<void> {
 export function postgresSink<Pool extends PgPool>(
   pool: Pool,
   apply: (tx: PgConnectionOf<Pool>, batch: FeedBatch) => unknown,
+  options: FencedTransactionOptions = {},
 ): FeedSink {
+  checkTransactionOptions('postgresSink', options);
+  const transact = <Result>(claim: Claim, body: (tx: PgConnectionOf<Pool>) => Promise<Result>): Promise<Result> => {
+    if (!hasMethod(pool, 'connect')) throw wrongType('postgresSink needs a pool of pg', pool);
+    if (typeof apply !== 'function') throw wrongType('the callback of postgresSink must be a function', apply);
+    return fenced(pool, claim, body, options);
+  };
   /** The position that each consumer has last read or stored. */
   const known = new WeakMap<FencingGrant, Position>();
   const read = async (tx: PgConnection, name: string): Promise<number> =>
@@ -59,12 +70,12 @@ export function postgresSink<Pool extends PgPool>(
   };
   return {
     async load(claim) {
-      const cursor = await fenced(pool, claim, (tx) => read(tx, claim.name));
+      const cursor = await transact(claim, (tx) => read(tx, claim.name));
       known.set(claim.grant, { cursor });
       return cursor;
     },
     async store(claim, cursor, batch) {
-      const page = await fenced(pool, claim, async (tx) => {
+      const page = await transact(claim, async (tx) => {
         // A restore or failover of the database has lost commits. The consumer starts again at the stored cursor.
         if (batch?.kind !== 'resync' && !(await isAt(tx, claim.name, known.get(claim.grant))))
           throw new QuorateError('GRANT_LOST', { detail: `the cursor of ${claim.name} has changed in the database` });

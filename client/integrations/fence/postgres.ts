@@ -35,7 +35,6 @@ const CLAIM = `
 
 /** Sets a savepoint in the same round trip as BEGIN. If it is gone later, the callback ended the transaction early. */
 const SAVEPOINT = 'SAVEPOINT quorate_fence';
-const COMMIT = 'RELEASE SAVEPOINT quorate_fence; COMMIT';
 
 /** SQLSTATE in_failed_sql_transaction: an earlier statement failed, and the callback ignored the error. */
 const FAILED = '25P02';
@@ -59,6 +58,7 @@ export async function createPgTables(pool: PgPool, ...others: readonly string[])
 }
 
 export class PgTransaction implements SqlTransaction {
+  readonly remedy: string = 'Pass { evictStale: true } in all holders, or set idle_in_transaction_session_timeout';
   readonly #connection: PgConnection;
   readonly #level: IsolationLevel | undefined;
   #broken: Error | undefined;
@@ -73,6 +73,10 @@ export class PgTransaction implements SqlTransaction {
   readonly #onError = (error: Error): void => {
     this.#broken ??= error;
   };
+
+  protected get isBroken(): boolean {
+    return this.#broken !== undefined;
+  }
 
   async begin(): Promise<void> {
     const begin = this.#level === undefined ? 'BEGIN' : `BEGIN ISOLATION LEVEL ${this.#level}`;
@@ -89,9 +93,9 @@ export class PgTransaction implements SqlTransaction {
     if (this.#broken !== undefined) throw this.#broken;
   }
 
-  async commit(): Promise<void> {
+  async commit(statements = 'COMMIT'): Promise<void> {
     try {
-      await this.#connection.query(COMMIT);
+      await this.#connection.query(`RELEASE ${SAVEPOINT}; ${statements}`);
     } catch (error) {
       const code = propertyOf(error, 'code');
       if (code === FAILED) throw new QuorateError('ROLLED_BACK', { cause: error });

@@ -1,7 +1,7 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
-import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
+import { assertClaim, type Claim, fencedOff, hasMethod, outcomeUnknown, wrongType } from './claim.js';
 import {
   evaluate,
   isCluster,
@@ -63,6 +63,8 @@ if not redis.acl_check_cmd or redis.acl_check_cmd('GET', ARGV[2]) then
   end
 end`;
 
+const COMMANDS_RULE = "the list of commands and each command must be an array, as in [['GET', 'key']]";
+
 const HASH_TAG = /^[^{]*\{[^}]+\}/;
 
 /**
@@ -83,7 +85,10 @@ export async function fencedRedis(
   claim: Claim,
   commands: readonly RedisCommand[],
 ): Promise<readonly unknown[]> {
+  if (!hasMethod(redis, 'call') && !hasMethod(redis, 'sendCommand'))
+    throw wrongType('fencedRedis needs a client of ioredis or redis', redis);
   assertClaim(claim);
+  if (!hasMethod(commands, 'flatMap')) throw wrongType(COMMANDS_RULE, commands);
   for (const command of commands) assertCommand(command);
   const mark = `fence:${claim.name}`;
   const keys = [mark, ...commands.map(([command, key]) => argumentOf(command, key))];
@@ -119,7 +124,9 @@ function repliesOf(claim: Claim, reply: unknown): readonly unknown[] {
   );
 }
 
-function assertCommand([command, , ...{ length }]: RedisCommand): void {
+function assertCommand(words: RedisCommand): void {
+  if (!Array.isArray(words)) throw wrongType(COMMANDS_RULE, words);
+  const [command, , ...{ length }] = words;
   if (length <= COMMAND_ARGUMENTS_MAX) return;
   const limit = `at most ${COMMAND_ARGUMENTS_MAX} arguments after its key`;
   throw invalidArgument(`a fenced command has ${limit}, and this ${command} has ${length}: use several commands`);

@@ -8,30 +8,43 @@ const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatable read
 
 export type IsolationLevel = 'read uncommitted' | 'read committed' | 'repeatable read' | 'serializable';
 
-/** The options of `fenced`. */
+/** The options of `fenced` and `postgresSink`. */
 export interface FencedTransactionOptions {
   /** The isolation level of this transaction only. Default: the level of the pooled connection. */
   readonly isolationLevel?: IsolationLevel | undefined;
+  /**
+   * If the claim is blocked for a second, terminates the sessions whose open transactions have claimed this fence with a
+   * lower token. Those transactions must have this option too. PostgreSQL only. Default: false, so a paused former holder
+   * blocks the claim until it resumes.
+   */
+  readonly evictStale?: boolean | undefined;
 }
 
-/** Validates the options. The result is a fixed SQL keyword, so a statement can safely include it. */
-export function isolationLevelOf(options: FencedTransactionOptions): IsolationLevel | undefined {
+/** Validates the options. The isolation level is then a fixed SQL keyword, so a statement can safely include it. */
+export function checkTransactionOptions(method: string, options: FencedTransactionOptions): void {
   if (typeof options !== 'object' || options === null)
-    throw invalid('the options of fenced must be an object', options);
-  findUnknownOptions('fenced', options, { isolationLevel: true }, rejectAll);
-  const level = options.isolationLevel;
-  if (level === undefined || ISOLATION_LEVELS.includes(level)) return level;
+    throw invalid(`the options of ${method} must be an object`, options);
+  findUnknownOptions(method, options, { isolationLevel: true, evictStale: true }, rejectAll);
+  const { isolationLevel: level, evictStale } = options;
+  if (typeof (evictStale ?? false) !== 'boolean') throw invalid('evictStale must be a boolean', evictStale);
+  if (level === undefined || ISOLATION_LEVELS.includes(level)) return;
   throw invalid(`isolationLevel must be one of '${ISOLATION_LEVELS.join("', '")}'`, level);
 }
 
 /** Call `begin`, `claim`, the user's callback, `assertOpen` and `commit` in this order, or `rollback` at any point. */
 export interface SqlTransaction {
+  /** The advice in the warning about a blocked claim. */
+  readonly remedy: string;
   begin(): Promise<void>;
   /**
    * Stores the token, or returns false if the stored one is higher. On success, the fence's row stays locked until the
    * transaction ends, and later reads see everything that earlier holders committed.
    */
   claim(name: string, token: number): Promise<boolean>;
+  /** Handles an error of `claim`. Returns true if it has rolled back, and the caller should begin again. */
+  unblock?(error: unknown, name: string, token: number): Promise<boolean>;
+  /** Returns whether a newer holder may have caused `error` by terminating the session. */
+  mayBeEvicted?(error: unknown): boolean;
   /** Throws if the transaction has ended, and so lost the fence's row lock. A driver may leave this to `commit`. */
   assertOpen(): Promise<void>;
   commit(): Promise<void>;

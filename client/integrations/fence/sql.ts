@@ -2,22 +2,16 @@
  * SQL transactions guarded by a lock. Each stores its fencing token before it reads, so no earlier lock holder can
  * change what it has read.
  */
+import { holderOf } from '../../core/holder.js';
 import { assertNotLost } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError, messageOf, propertyOf, QuorateError } from '../../core/quorate-error.js';
-import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
-import { lend } from './lent-connection.js';
+import { invalidArgument } from '../../core/quorate-error.js';
+import { assertClaim, type Claim, hasMethod, wrongType } from './claim.js';
+import { LossWatch } from './loss-watch.js';
 import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.js';
 import { createPgTables, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
-import { type FencedTransactionOptions, isolationLevelOf, type SqlTransaction } from './sql-transaction.js';
-
-/** The maximum number of retries for storing the fencing token after serialization conflicts. */
-const CONFLICTS_MAX = 1_000;
-
-/** The timeout of a ROLLBACK, which would wait forever behind a cursor that the callback left open. */
-const ROLLBACK_MS = 5_000;
-
-/** ER_CHECKREAD, MariaDB's serialization conflict since 11.6. It has no SQLSTATE of its own. */
-const RECORD_CHANGED = 1020;
+import { EvictingTransaction } from './postgres-eviction.js';
+import { SqlRun } from './sql-run.js';
+import { checkTransactionOptions, type FencedTransactionOptions, type SqlTransaction } from './sql-transaction.js';
 
 /** A connection pool of `pg` or `mysql2/promise`. */
 export type SqlPool = PgPool | MysqlPool;
@@ -33,8 +27,11 @@ export async function createFences(pool: SqlPool): Promise<void> {
  * holder's transaction waits until this one ends. `body` must send all reads and writes through `tx`, await them, and
  * neither commit nor roll back. Call {@link createFences} once beforehand.
  *
+ * If the grant is lost, the transaction ends without waiting for `body`, and `tx` rejects further statements. The call
+ * still settles only after `body`. A paused process cannot end its transaction: see the option `evictStale`.
+ *
  * Errors from `body` or from the database before the COMMIT are rethrown after a rollback. The call also rejects with:
- * - INVALID_ARGUMENT for an unknown option or isolation level. Nothing was written.
+ * - INVALID_ARGUMENT for a wrong argument or option. Nothing was written.
  * - FENCED if the stored token is higher. Nothing was written.
  * - GRANT_LOST or LEASE_AT_RISK if the grant was not certainly held before the COMMIT. Nothing was written.
  * - ROLLED_BACK if the database refused the COMMIT. Nothing was written.
@@ -66,104 +63,41 @@ export async function fenced<Result>(
 ): Promise<Result> {
   assertPool(pool);
   assertClaim(claim);
-  const level = isolationLevelOf(options);
+  if (typeof body !== 'function') throw wrongType('the callback of fenced must be a function', body);
+  checkTransactionOptions('fenced', options);
+  const { isolationLevel: level, evictStale } = options;
+  if (evictStale && 'getConnection' in pool)
+    throw invalidArgument('evictStale needs PostgreSQL: MySQL cannot check and end a transaction in one step');
   assertNotLost(claim.grant);
-  // The casts are safe because each overload pairs a driver's pool with a callback for its connection type.
-  if ('getConnection' in pool) {
-    const connection = await pool.getConnection();
-    return run(new MysqlTransaction(connection, level), claim, () => lend(connection, (lent) => body(lent as never)));
-  }
-  const connection = await pool.connect();
-  return run(new PgTransaction(connection, level), claim, () => lend(connection, (lent) => body(lent as never)));
-}
-
-/** Rejects a single connection or a callback-style `mysql2` pool, which could fail later as an unhandled error. */
-function assertPool(pool: SqlPool): void {
-  const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool;
-  const takesCallbacks = 'getConnection' in pool && 'promise' in pool;
-  if (!isConnection && !takesCallbacks) return;
-  throw invalidArgument('a fence needs a pool of pg or of mysql2/promise');
-}
-
-async function run<Result>(transaction: SqlTransaction, claim: Claim, body: () => Promise<Result>): Promise<Result> {
-  let result: Result;
+  const { deps, signals } = holderOf(claim.grant);
+  const loss = new LossWatch(claim.grant, signals);
+  // The cast is safe because each overload pairs a driver's pool with a callback for its connection type.
+  const run = (transaction: SqlTransaction, connection: object): Promise<Result> =>
+    new SqlRun(transaction, claim, loss, deps).run(connection, (tx) => body(tx as never));
   try {
-    await begin(transaction, claim);
-    result = await body();
-    await transaction.assertOpen();
-    assertNotLost(claim.grant);
-  } catch (error) {
-    await abandon(transaction);
-    throw error;
-  }
-  await commit(transaction);
-  return result;
-}
-
-/**
- * Begins the transaction and stores the fencing token. At isolation levels above READ COMMITTED, this fails with a
- * serialization conflict if it had to wait for another transaction that updated the token. The user's callback has not
- * run yet, so the conflict is retried.
- */
-async function begin(transaction: SqlTransaction, claim: Claim): Promise<void> {
-  for (let conflicts = 0; ; conflicts += 1) {
-    // Check the lock again, because waiting for the connection or for another transaction may have taken long.
-    assertNotLost(claim.grant);
-    await transaction.begin();
-    try {
-      if (!(await transaction.claim(claim.name, claim.grant.token))) throw fencedOff(claim);
-      return;
-    } catch (error) {
-      if (!isConflict(error) || conflicts === CONFLICTS_MAX) throw error;
-      await transaction.rollback();
+    if ('getConnection' in pool) {
+      const connection = await checkOut(pool.getConnection(), loss);
+      return await run(new MysqlTransaction(connection, level), connection);
     }
-  }
-}
-
-/** Rolls back and releases the connection. If the ROLLBACK fails, destroys the connection, which also rolls back. */
-async function abandon(transaction: SqlTransaction): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(reject, ROLLBACK_MS);
-  });
-  try {
-    await Promise.race([transaction.rollback(), late]);
-  } catch {
-    return transaction.discard();
+    const connection = await checkOut(pool.connect(), loss);
+    if (evictStale) return await run(new EvictingTransaction(connection, level, deps.logger), connection);
+    return await run(new PgTransaction(connection, level), connection);
   } finally {
-    clearTimeout(timer);
+    loss.close();
   }
-  await transaction.release();
 }
 
-async function commit(transaction: SqlTransaction): Promise<void> {
-  try {
-    await transaction.commit();
-  } catch (error) {
-    transaction.discard();
-    if (isQuorateError(error)) throw error;
-    if (provesRollback(error)) throw new QuorateError('ROLLED_BACK', { detail: messageOf(error), cause: error });
-    throw outcomeUnknown(`COMMIT: ${messageOf(error)}`, { cause: error });
-  }
-  await transaction.release();
+/** Waits for a connection of the pool. One that arrives after the loss of the grant goes back unused. */
+function checkOut<Connection extends { release(): void }>(request: Promise<Connection>, loss: LossWatch): Promise<Connection> {
+  const arriving = Promise.resolve(request);
+  return loss.race(arriving, () => void arriving.then((late) => late.release()).catch(() => undefined));
 }
 
-/**
- * Returns whether a COMMIT error proves a rollback: a deferred constraint (SQLSTATE class 23), a conflict (40) or a
- * trigger's exception (P0). 40003 is excluded because it means "statement completion unknown".
- */
-function provesRollback(error: unknown): boolean {
-  const state = sqlStateOf(error);
-  return /^(23|40|P0)[0-9A-Z]{3}$/.test(state) && state !== '40003';
-}
-
-/** Returns whether the database aborted the transaction because of a serialization conflict or a deadlock. */
-function isConflict(error: unknown): boolean {
-  return ['40001', '40P01'].includes(sqlStateOf(error)) || propertyOf(error, 'errno') === RECORD_CHANGED;
-}
-
-/** Returns an error's SQLSTATE, or '' if it has no code. `mysql2` stores it in `sqlState`, and `pg` in `code`. */
-function sqlStateOf(error: unknown): string {
-  const state = propertyOf(error, 'sqlState') ?? propertyOf(error, 'code');
-  return typeof state === 'string' ? state : '';
+/** Also rejects a single connection or a callback-style `mysql2` pool, which could fail later as an unhandled error. */
+function assertPool(pool: SqlPool): void {
+  const rule = 'a fence needs a pool of pg or of mysql2/promise';
+  if (!hasMethod(pool, 'connect') && !hasMethod(pool, 'getConnection')) throw wrongType(rule, pool);
+  const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool || 'sendCommand' in pool;
+  const takesCallbacks = 'getConnection' in pool && 'promise' in pool;
+  if (isConnection || takesCallbacks) throw invalidArgument(rule);
 }

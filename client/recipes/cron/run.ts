@@ -1,5 +1,6 @@
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { Grant, GrantState } from '../locks/grant.js';
+import { defineHolder, holderOf } from '../../core/holder.js';
 import { printAsJson } from '../../lib/printing.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import type { Attempt } from './schedule-state.js';
@@ -56,6 +57,7 @@ export class CronRun {
   }
   static {
     printAsJson(CronRun);
+    defineHolder(this.prototype, (run) => #grant in run && holderOf(run.#grant));
   }
   /** @internal */
   onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {

@@ -6,6 +6,7 @@ import type { ObserveStream } from '../../calls/stream/observe-stream.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { defineHolder, holderOf } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
@@ -122,6 +123,7 @@ export class Term {
     return this.#grant.toJSON();
   }
   static {
+    defineHolder(this.prototype, (term) => #grant in term && holderOf(term.#grant));
     printAsJson(Term);
     Object.defineProperty(Term.prototype, 'lostSignal', {
       get(this: Term): AbortSignal {

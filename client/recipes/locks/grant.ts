@@ -7,6 +7,7 @@ import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { defineHolder } from '../../core/holder.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
@@ -254,6 +255,7 @@ export class Grant implements AsyncDisposable {
 
   static {
     printAsJson(Grant);
+    defineHolder(this.prototype, (grant) => #args in grant && { deps: grant.#args.deps, signals: [grant.signal] });
   }
 
   /** @internal Records that the application may be working under the lock, so that a loss needs the lock-delay. */

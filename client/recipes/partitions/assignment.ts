@@ -1,5 +1,6 @@
 import type { Lease } from '../../api/lease.js';
 import type { CallOptions } from '../../calls/caller.js';
+import { defineHolder } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Guard } from '../../wire/txn-wire.js';
@@ -14,12 +15,17 @@ export class Assignment {
   readonly token: number;
   readonly #key: string;
   readonly #lease: Lease;
+  readonly #deps: Worker['deps'];
   readonly #ending = new LazyAbortController();
   readonly #stopping = new LazyAbortController();
   /** Unlike `#ending`, it does not abort while the assignment is held. */
   readonly #ended = new LazyAbortController();
   readonly #forgetHolding: (() => void) | undefined;
   #end: string | undefined;
+
+  static {
+    defineHolder(this.prototype, (held) => #deps in held && { deps: held.#deps, signals: [held.#ended.signal, held.#lease.signal] });
+  }
 
   /**
    * @internal The assignment lasts while `key` has the modRevision `token`. `onGone` is called if an outage ends without
@@ -29,6 +35,7 @@ export class Assignment {
     this.token = token;
     this.#key = key;
     this.#lease = worker.lease;
+    this.#deps = worker.deps;
     this.#forgetHolding = worker.lease.outage?.add({
       guards: this.guards,
       onLost: (failure) => {

@@ -1,0 +1,122 @@
+/**
+ * The option `evictStale`. An uncommitted token is invisible, so each transaction publishes its token in advisory locks,
+ * which `pg_locks` shows to every role. All state ends with the transaction, and no second connection is needed.
+ *
+ * The keys of the locks are a protocol between releases and languages: see docs/guides/fencing.md.
+ */
+import { messageOf, propertyOf } from '../../core/quorate-error.js';
+import { type Logger, warnOnce } from '../../lib/logger.js';
+import { type PgConnection, PgTransaction } from './postgres.js';
+import type { IsolationLevel } from './sql-transaction.js';
+
+/** How long a claim waits for the fence's row before each search for stale transactions. */
+const EVICT_AFTER_MS = 1_000;
+
+const LOCK_NOT_AVAILABLE = '55P03';
+const INSUFFICIENT_PRIVILEGE = '42501';
+const ADMIN_SHUTDOWN = '57P01';
+
+/** Each of the two locks has a hash of the table and the fence's name as its first key, and half the token as its second. */
+const keyOf = (half: 'high' | 'low'): string => `hashtext('${half}/' || 'fences'::regclass::oid || '/' || $1::text)`;
+const settingMs = (name: string): string =>
+  `nullif(extract(epoch FROM current_setting('${name}')::interval) * 1000, 0)::int`;
+
+/** Publishes the token and shortens `lock_timeout`. OFFSET 0 makes the subquery read the settings before they change. */
+const PUBLISH = `
+  SELECT pg_advisory_xact_lock_shared(${keyOf('high')}, ($2::bigint >> 31)::int),
+    pg_advisory_xact_lock_shared(${keyOf('low')}, ($2::bigint & 2147483647)::int),
+    set_config('lock_timeout', least(${EVICT_AFTER_MS}, locks, statements / 2)::text, true),
+    least(${EVICT_AFTER_MS}, locks, statements / 2) AS wait, least(locks, statements) AS total, locks AS original
+  FROM (SELECT ${settingMs('lock_timeout')} AS locks, ${settingMs('statement_timeout')} AS statements OFFSET 0) AS settings`;
+const RESTORE = "SELECT set_config('lock_timeout', $1, true)";
+
+const FIND_STALE = `
+  WITH held AS (
+    SELECT pid, classid, objid::bigint FROM pg_locks
+    WHERE locktype = 'advisory' AND objsubid = 2 AND mode = 'ShareLock'
+      AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
+  SELECT pid FROM held AS high JOIN held AS low USING (pid)
+  WHERE high.classid = ${keyOf('high')}::oid AND low.classid = ${keyOf('low')}::oid
+    AND (high.objid << 31) + low.objid < $2::bigint`;
+
+/**
+ * A transaction takes its session's exit lock before it ends, and EVICT holds that lock from its check to its signal. The
+ * session therefore cannot pass to the pool's next user in between.
+ */
+const EXIT_KEY = "hashtext('quorate fence exit')";
+const EXIT = `SELECT pg_advisory_xact_lock(${EXIT_KEY}, pg_backend_pid())`;
+const EVICT = `
+  SELECT 1 WHERE CASE
+    WHEN NOT pg_try_advisory_xact_lock(${EXIT_KEY}, $3::int) THEN false
+    WHEN $3::int IN (${FIND_STALE}) THEN pg_terminate_backend($3::int) END`;
+
+/** A transaction that evicts those with lower tokens, and that those with higher tokens can evict. */
+export class EvictingTransaction extends PgTransaction {
+  override readonly remedy: string =
+    'evictStale cannot end a transaction that lacks the option, has no lower token, or belongs to another role. Find it with pg_blocking_pids()';
+  readonly #connection: PgConnection;
+  readonly #logger: Logger;
+  #isPublished = false;
+  #waitMs = 0;
+  #waitedMs = 0;
+  /** The connection's own `lock_timeout` or `statement_timeout`, which limits the sum of the waits. */
+  #totalMs = Infinity;
+
+  constructor(connection: PgConnection, level: IsolationLevel | undefined, logger: Logger) {
+    super(connection, level);
+    this.#connection = connection;
+    this.#logger = logger;
+  }
+
+  override async claim(name: string, token: number): Promise<boolean> {
+    this.#isPublished = true;
+    const [timeouts] = (await this.#connection.query(PUBLISH, [name, token])).rows;
+    this.#waitMs = Number(propertyOf(timeouts, 'wait') ?? EVICT_AFTER_MS);
+    this.#totalMs = Number(propertyOf(timeouts, 'total') ?? Infinity);
+    // The loss of the lock can roll the transaction back between these statements.
+    if (!this.#isPublished || !(await super.claim(name, token)) || !this.#isPublished) return false;
+    await this.#connection.query(RESTORE, [propertyOf(timeouts, 'original') ?? 0]);
+    return true;
+  }
+
+  async unblock(error: unknown, name: string, token: number): Promise<boolean> {
+    if (propertyOf(error, 'code') !== LOCK_NOT_AVAILABLE) return false;
+    // Outside a transaction, EVICT releases the exit lock even if this process freezes.
+    await this.rollback();
+    const isOverdue = this.#waitedMs >= this.#totalMs;
+    this.#waitedMs += this.#waitMs;
+    let hasEvicted = false;
+    for (const row of (await this.#connection.query(FIND_STALE, [name, token])).rows)
+      if (await this.#evict(name, token, Number(propertyOf(row, 'pid')))) hasEvicted = true;
+    return this.#waitedMs < this.#totalMs || (hasEvicted && !isOverdue);
+  }
+
+  mayBeEvicted(error: unknown): boolean {
+    return this.isBroken || propertyOf(error, 'code') === ADMIN_SHUTDOWN;
+  }
+
+  override commit(): Promise<void> {
+    return super.commit(`${EXIT}; COMMIT`);
+  }
+
+  override async rollback(): Promise<void> {
+    if (!this.#isPublished) return super.rollback();
+    this.#isPublished = false;
+    // A failed transaction accepts EXIT only after it has returned to a savepoint.
+    await this.#connection.query(`ROLLBACK TO SAVEPOINT quorate_fence; ${EXIT}; ROLLBACK`);
+  }
+
+  async #evict(name: string, token: number, pid: number): Promise<boolean> {
+    const session = `the PostgreSQL session ${pid}, which had claimed the fence ${JSON.stringify(name)} with a token below ${token}`;
+    try {
+      if ((await this.#connection.query(EVICT, [name, token, pid])).rows.length === 0) return false;
+      this.#logger.warn(`evictStale terminated ${session}`);
+      return true;
+    } catch (error) {
+      if (propertyOf(error, 'code') !== INSUFFICIENT_PRIVILEGE) throw error;
+      const remedy = 'Use one role for all holders, or grant pg_signal_backend';
+      warnOnce(this.#logger, 'eviction denied', `evictStale cannot terminate ${session}: ${messageOf(error)}. ${remedy}`);
+      return false;
+    }
+  }
+}
