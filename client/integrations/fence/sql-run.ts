@@ -44,7 +44,7 @@ export class SqlRun {
       await this.#begin().finally(() => timer.cancel());
       this.#throwIfLost();
       result = await lend(connection, body, this.#loss, () => this.#abort());
-      this.#throwIfLost();
+      if (this.#isEnded) this.#throwIfLost();
       await transaction.assertOpen();
       assertNotLost(this.#claim.grant);
     } catch (error) {

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Claim, createFences, fenced } from '../../../../client/integrations/fence/index.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import { requireDatabase, useDatabase } from './databases.js';
+import { testLoss } from './lost-holder.js';
 import {
   testNoLostUpdates,
   testNoLostUpdatesInTransactions,
@@ -63,6 +64,8 @@ describe.skipIf(!requireDatabase('mariadb'))('a MySQL transaction guarded by a f
 
   testNoLostUpdates(() => openRegister(pool));
   testNoLostUpdatesInTransactions(() => openRegister(pool));
+
+  testLoss((size) => open({ connectionLimit: size }));
 
   const levels = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
   it.each(levels)('serializes concurrent transactions without failures at isolation level %s', async (level) => {

@@ -1,0 +1,42 @@
+import { describe, expect, it, vi } from 'vitest';
+import * as fence from '../../../../client/integrations/fence/index.js';
+
+const grant = { token: 1, assertHeld: () => undefined };
+const claim = { name: 'n', grant };
+const pool = { connect: (): never => expect.unreachable() };
+const redis = { call: async () => [0] };
+const body = async (): Promise<void> => undefined;
+const WRONG = [undefined, null, 7, 'postgres://app:secret@db', {}, Promise.resolve(), grant, { name: 'n', token: 1 }, ['GET', 'k']];
+
+describe('quorate/fence', () => {
+  it.each<[string, (wrong: never) => unknown]>([
+    ['pool of createFences', (wrong) => fence.createFences(wrong)],
+    ['pool of createFeedCursors', (wrong) => fence.createFeedCursors(wrong)],
+    ['pool of fenced', (wrong) => fence.fenced(wrong, claim, body)],
+    ['claim of fenced', (wrong) => fence.fenced(pool, wrong, body)],
+    ['callback of fenced', (wrong) => fence.fenced(pool, claim, wrong)],
+    ['pool of postgresSink', (wrong) => fence.postgresSink(wrong, body).load(claim as never)],
+    ['callback of postgresSink', (wrong) => fence.postgresSink(pool, wrong).load(claim as never)],
+    ['client of fencedRedis', (wrong) => fence.fencedRedis(wrong, claim, [])],
+    ['claim of fencedRedis', (wrong) => fence.fencedRedis(redis, wrong, [])],
+    ['command list of fencedRedis', (wrong) => fence.fencedRedis(redis, claim, wrong)],
+    ['claim of fencingHeader', (wrong) => fence.fencingHeader(wrong)],
+    ['header object of claimOf', (wrong) => fence.claimOf(wrong, 'n')],
+    ['request of requestClaim', (wrong) => fence.requestClaim(wrong)],
+    ['option of fenceRequests', (wrong) => new Promise((_, next) => fence.fenceRequests(wrong)({} as never, {} as never, next))],
+  ])('rejects a wrong %s with INVALID_ARGUMENT', async (_what, call) => {
+    for (const wrong of WRONG) {
+      const result = Promise.resolve().then(() => call(wrong as never));
+      await expect(result).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.not.stringContaining('secret') });
+    }
+  });
+
+  it('rejects evictStale for MySQL, or if it is no boolean', async () => {
+    await expect(fence.fenced({ getConnection: vi.fn() }, claim, body, { evictStale: true })).rejects.toThrow('needs PostgreSQL');
+    await expect(fence.fenced(pool, claim, body, { evictStale: 'no' as never })).rejects.toThrow('boolean, not "no"');
+  });
+
+  it('mentions in FENCED that tokens can begin again', async () => {
+    await expect(fence.fencedRedis(redis, claim, [])).rejects.toThrow(/began again.*quorate dev/);
+  });
+});

@@ -1,0 +1,107 @@
+/** Tests how `fenced` reacts to the fate of real grants, in virtual time. */
+import { describe, expect, it, vi } from 'vitest';
+import type { Client } from '../../../../client/index.js';
+import { fenced, type FencingGrant } from '../../../../client/integrations/fence/index.js';
+import { silentLogger } from '../../../../client/lib/logger.js';
+import { createDeferred } from '../../../../common/deferred.js';
+import { startCluster, startWithClients, waitFor } from '../../fixture.js';
+
+/** Like an application's fake, it does not queue statements. The step `blocked` waits for `unblock`. */
+function fakePool(blocked = 'body') {
+  const events: string[] = [];
+  const gate = createDeferred<void>();
+  const step = async (event: string): Promise<void> => {
+    events.push(event);
+    if (event === blocked) await gate.promise;
+  };
+  const connection = {
+    on: () => undefined,
+    removeListener: () => undefined,
+    release: (destroy?: boolean) => void events.push(destroy ? 'destroy' : 'release'),
+    query: (text: string) => step(/\w+/.exec(text)?.[0] ?? '').then(() => ({ rows: [{}], command: '' })),
+  };
+  const pool = { connect: () => step('connect').then(() => connection) };
+  const write = (grant: FencingGrant): Promise<unknown> =>
+    fenced(pool, { name: 'n', grant }, (tx) => step('body').then(() => tx.query('UPDATE'))).then(
+      () => events.push('committed'),
+      (error: { code: string }) => events.push(error.code),
+    );
+  return {
+    write,
+    unblock: () => gate.resolve(),
+    isBlocked: () => events.includes(blocked),
+    later: () => events.slice(events.indexOf(blocked) + 1),
+  };
+}
+
+type Hold = (client: Client, work: (grant: FencingGrant) => Promise<unknown>) => Promise<unknown>;
+const HOLDERS: Record<string, Hold> = {
+  lock: (client, work) => client.locks.request('m', work),
+  term: (client, work) => client.election('e').lead(async (term) => void (await work(term))),
+  'cron run': (client, work) => client.cron('c', { rule: '* * * * *', timezone: 'UTC' }, work),
+  partition: (client, work) => client.partitions('p', { count: 1 }).run(work),
+  'copy of a lock': (client, work) =>
+    client.mutex('m').run((lock) => {
+      const copy = { token: lock.token, signal: lock.signal, assertHeld: () => lock.assertHeld() };
+      return work(copy);
+    }),
+};
+
+describe.each(Object.entries(HOLDERS))('fenced with a %s', (_kind, hold) => {
+  async function enter() {
+    const { cluster, client } = await startWithClients({ startsAt: new Date(55_000) });
+    const pool = fakePool();
+    hold(client, pool.write).catch(() => undefined);
+    await waitFor(cluster, pool.isBlocked);
+    return { cluster, client, pool };
+  }
+
+  it('rolls back at the loss, and rejects only after its callback', async () => {
+    const { cluster, client, pool } = await enter();
+    cluster.isolate(client);
+    await cluster.advance(30_000);
+    expect(pool.later()).toEqual(['ROLLBACK', 'destroy']);
+    pool.unblock();
+    await cluster.advance(1);
+    expect(pool.later()).toEqual(['ROLLBACK', 'destroy', 'GRANT_LOST']);
+  });
+
+  it('commits while the client closes', async () => {
+    const { cluster, client, pool } = await enter();
+    const closing = client.close();
+    await cluster.advance(500);
+    pool.unblock();
+    await cluster.advanceUntil(closing);
+    expect(pool.later()).toContain('committed');
+  });
+
+  it('rolls back if the timeout of close passes', async () => {
+    const { cluster, client, pool } = await enter();
+    await cluster.advanceUntil(client.close({ timeout: 1_000 }));
+    expect(pool.later()).toEqual(['ROLLBACK', 'destroy']);
+  });
+});
+
+describe('fenced in an outage', () => {
+  it.each([
+    { step: 'connect', outageGrace: 0, before: ['GRANT_LOST'], after: ['release'] },
+    { step: 'BEGIN', outageGrace: 0, before: [], after: ['ROLLBACK', 'release', 'GRANT_LOST'] },
+    { step: 'INSERT', outageGrace: 0, before: ['ROLLBACK', 'destroy', 'GRANT_LOST'], after: ['ROLLBACK'] },
+    { step: 'UPDATE', outageGrace: 0, before: [], after: ['ROLLBACK', 'destroy', 'GRANT_LOST'] },
+    { step: 'RELEASE', outageGrace: 0, before: [], after: ['release', 'committed'] },
+    { step: 'body', outageGrace: 60_000, before: [], after: ['UPDATE', 'RELEASE', 'release', 'committed'] },
+  ])('ends once if $step is slow, with outageGrace $outageGrace', async ({ step, outageGrace, before, after }) => {
+    const cluster = await startCluster();
+    const warn = vi.fn<(message: string) => void>();
+    const client = await cluster.connect('client', { logger: { ...silentLogger, warn } });
+    const pool = fakePool(step);
+    void pool.write(await client.mutex('m').acquire({ outageGrace }));
+    cluster.isolate(client);
+    await cluster.advance(30_000);
+    expect(pool.later()).toEqual(before);
+    pool.unblock();
+    await cluster.advance(1);
+    expect(pool.later()).toEqual([...before, ...after]);
+    expect(warn.mock.calls.join().includes('evictStale: true')).toBe(['BEGIN', 'INSERT'].includes(step));
+  });
+});

@@ -1,0 +1,151 @@
+import { readFile } from 'node:fs/promises';
+import type { Pool, PoolConfig } from 'pg';
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { QuorateError } from '../../../../client/index.js';
+import { createFeedCursors, createFences, fenced, postgresSink } from '../../../../client/integrations/fence/index.js';
+import { requireDatabase, useDatabase } from './databases.js';
+import { startHolder, testLoss } from './lost-holder.js';
+import { createRegisters, openPool } from './postgres-register.js';
+import { unheld } from './two-holders.js';
+
+const EVICT = { evictStale: true };
+const TERMINATED = { code: '57P01' };
+
+describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', () => {
+  const port = useDatabase('postgres');
+  const pools: Pool[] = [];
+  let name = '';
+  const open = (config: PoolConfig = {}): Pool => {
+    const pool = openPool(port(), { user: 'app', max: 1, ...config });
+    pools.push(pool);
+    return pool;
+  };
+  const start = (token: number, config?: PoolConfig) => startHolder(open(config), name, token, EVICT);
+  const hold = async (token: number, config?: PoolConfig) => {
+    const holder = start(token, config);
+    return { ...holder, tx: await holder.entered };
+  };
+  const untilBlocked = (pool = open()) =>
+    expect.poll(async () => (await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rowCount).toBe(1);
+
+  /** Runs the guide's SQL up to the claim, and returns the remaining statements. */
+  async function claimByHand(token: number) {
+    const guide = await readFile(new URL('../../../../docs/guides/fencing.md', import.meta.url), 'utf8');
+    const statements = /```sql\n([^`]*)/.exec(guide)?.[1]?.split(';') ?? [];
+    const connection = (await open().connect()).on('error', () => undefined);
+    try {
+      for (const sql of statements.slice(0, 4)) await connection.query(sql, sql.includes('$1') ? [name, token] : []);
+    } finally {
+      // The pool has no other user.
+      connection.release();
+    }
+    return { exit: () => connection.query(statements[4] ?? ''), commit: () => connection.query(statements[5] ?? '') };
+  }
+
+  beforeAll(async () => {
+    const admin = open({ user: 'postgres', database: 'template1' });
+    await admin.query('CREATE ROLE app LOGIN; CREATE ROLE other LOGIN');
+    const owner = openPool(port());
+    await owner.query('CREATE SCHEMA aside AUTHORIZATION app; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO public');
+    await createFeedCursors(owner);
+    await createRegisters(owner);
+    await owner.end();
+    // The copy's table has the same OID.
+    await admin.query('CREATE DATABASE twin TEMPLATE postgres');
+    await createFences(open({ options: '-c search_path=aside' }));
+  });
+  beforeEach(() => void (name = crypto.randomUUID()));
+  afterEach(() => Promise.all(pools.splice(0).map((pool) => pool.end())));
+
+  describe.each([{}, EVICT])('with the options %o', (options) => testLoss((max) => open({ max }), options));
+
+  it.each([
+    ['read committed', 1, 2],
+    ['repeatable read', 2 ** 31 - 1, 2 ** 31],
+    ['serializable', 2 ** 53 - 2, 2 ** 53 - 1],
+  ] as const)('evicts at %s the token %d for %d', async (isolationLevel, lower, higher) => {
+    const old = await hold(lower);
+    await old.tx.query('INSERT INTO registers VALUES ($1, 1)', [name]);
+    const next = startHolder(open(), name, higher, { ...EVICT, isolationLevel });
+    await (await next.entered).query('INSERT INTO registers VALUES ($1, 2)', [name]);
+    await next.warns('evictStale terminated');
+    expect([await next.finish(), await old.finish()]).toMatchObject(['committed', TERMINATED]);
+  });
+
+  it('evicts a running statement, and reports GRANT_LOST to a holder whose lease has expired', async () => {
+    const old = await hold(1);
+    const running = old.tx.query('SELECT pg_sleep(600)').catch((error: unknown) => error);
+    expect([await start(2).finish(), await running]).toMatchObject(['committed', TERMINATED]);
+    old.grant.assertHeld = () => {
+      throw new QuorateError('GRANT_LOST');
+    };
+    expect(await old.finish()).toMatchObject({ code: 'GRANT_LOST' });
+  });
+
+  it('spares other names, schemas and databases', async () => {
+    const others = [start(1, { database: 'twin' }), start(1, { options: '-c search_path=aside' }), startHolder(open(), 'x', 1, EVICT)];
+    await Promise.all(others.map(({ entered }) => entered));
+    const old = await hold(1);
+    expect([await start(2).finish(), await old.finish()]).toMatchObject(['committed', TERMINATED]);
+    for (const other of others) expect(await other.finish()).toBe('committed');
+  });
+
+  it('spares an equal or higher token', async () => {
+    const holder = await hold(5);
+    const [same, lower] = [start(5), start(4, { lock_timeout: 100 })];
+    expect(await lower.finish()).toMatchObject({ code: '55P03' });
+    await same.warns('has waited');
+    expect([await holder.finish(), await same.finish()]).toEqual(['committed', 'committed']);
+  });
+
+  it("spares a migration on a former holder's connection, and keeps the connection's timeouts", async () => {
+    const pool = open({ lock_timeout: 120_000 });
+    const shown = await fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query('SHOW lock_timeout'), EVICT);
+    expect(shown.rows).toEqual([{ lock_timeout: '2min' }]);
+    await pool.query('BEGIN; LOCK TABLE fences');
+    expect(await start(2, { statement_timeout: 2_000 }).finish()).toMatchObject({ code: '55P03' });
+    expect((await pool.query('COMMIT')).command).toBe('COMMIT');
+  });
+
+  it('warns and waits without the permission', async () => {
+    const old = await hold(1);
+    const next = start(2, { user: 'other' });
+    await next.warns('grant pg_signal_backend');
+    expect([await old.finish(), await next.finish()]).toEqual(['committed', 'committed']);
+  });
+
+  it("evicts holders that run the guide's SQL, including one that waits for the row", async () => {
+    const first = await claimByHand(1);
+    const waiting = claimByHand(2);
+    waiting.catch(() => undefined);
+    await untilBlocked();
+    expect(await start(3).finish()).toBe('committed');
+    await expect(first.commit()).rejects.toThrow();
+    await expect(waiting.then(({ commit }) => commit())).rejects.toThrow();
+  });
+
+  it('spares a transaction that has begun to end', async () => {
+    const old = await claimByHand(1);
+    await old.exit();
+    expect(await start(2, { lock_timeout: 100 }).finish()).toMatchObject({ code: '55P03' });
+    expect((await old.commit()).command).toBe('COMMIT');
+  });
+
+  it.each(['SELECT 1', 'SELECT 1 / 0'])('keeps its connection during an eviction, after %s', async (sql) => {
+    const [pool, evictor] = [open(), open()];
+    const { rows } = await pool.query('SELECT pg_backend_pid() AS pid');
+    await evictor.query("SELECT pg_advisory_lock(hashtext('quorate fence exit'), $1)", [rows[0].pid]);
+    const ending = fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query(sql), EVICT).catch(String);
+    await untilBlocked();
+    await evictor.query('SELECT pg_advisory_unlock_all()');
+    await ending;
+    expect(pool.idleCount).toBe(1);
+  });
+
+  it('evicts for postgresSink', async () => {
+    const old = await hold(1);
+    const grant = { ...unheld(2), signal: new AbortController().signal };
+    expect(await postgresSink(open(), () => undefined, EVICT).load({ name, grant })).toBe(0);
+    expect(await old.finish()).toMatchObject(TERMINATED);
+  });
+});
