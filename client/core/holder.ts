@@ -20,7 +20,7 @@ export function defineHolder(prototype: object, read: (grant: object) => Holder 
 
 /** Returns the holder of `grant`. An application's own grant object gets real time and process warnings. */
 export function holderOf(grant: object): Holder {
-  const read = propertyOf(grant, HOLDER);
+  const read: unknown = Reflect.get(grant, HOLDER);
   const holder: unknown = typeof read === 'function' && read(grant);
   if (Array.isArray(propertyOf(holder, 'signals'))) return holder as Holder;
   const signals = ['lostSignal', 'signal'].flatMap((name) => signalOf(grant, name));

@@ -89,7 +89,8 @@ export function fenceRequests(
     // These are errors of the service, so the response must not be 400.
     if (typeof options.name !== 'string' && !hasMethod(options, 'name'))
       return next(wrongType('the name of fenceRequests must be a string or a function', options.name));
-    if (!hasMethod(options, 'claim')) return next(wrongType('the claim of fenceRequests must be a function', options.claim));
+    if (!hasMethod(options, 'claim'))
+      return next(wrongType('the claim of fenceRequests must be a function', options.claim));
     pass(request).then(
       () => next(),
       (error: unknown) => {

@@ -115,7 +115,11 @@ export class EvictingTransaction extends PgTransaction {
     } catch (error) {
       if (propertyOf(error, 'code') !== INSUFFICIENT_PRIVILEGE) throw error;
       const remedy = 'Use one role for all holders, or grant pg_signal_backend';
-      warnOnce(this.#logger, 'eviction denied', `evictStale cannot terminate ${session}: ${messageOf(error)}. ${remedy}`);
+      warnOnce(
+        this.#logger,
+        'eviction denied',
+        `evictStale cannot terminate ${session}: ${messageOf(error)}. ${remedy}`,
+      );
       return false;
     }
   }

@@ -88,7 +88,10 @@ export async function fenced<Result>(
 }
 
 /** Waits for a connection of the pool. One that arrives after the loss of the grant goes back unused. */
-function checkOut<Connection extends { release(): void }>(request: Promise<Connection>, loss: LossWatch): Promise<Connection> {
+function checkOut<Connection extends { release(): void }>(
+  request: Promise<Connection>,
+  loss: LossWatch,
+): Promise<Connection> {
   const arriving = Promise.resolve(request);
   return loss.race(arriving, () => void arriving.then((late) => late.release()).catch(() => undefined));
 }

@@ -24,7 +24,10 @@ export class Assignment {
   #end: string | undefined;
 
   static {
-    defineHolder(this.prototype, (held) => #deps in held && { deps: held.#deps, signals: [held.#ended.signal, held.#lease.signal] });
+    defineHolder(
+      this.prototype,
+      (held) => #deps in held && { deps: held.#deps, signals: [held.#ended.signal, held.#lease.signal] },
+    );
   }
 
   /**

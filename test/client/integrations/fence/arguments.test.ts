@@ -6,7 +6,17 @@ const claim = { name: 'n', grant };
 const pool = { connect: (): never => expect.unreachable() };
 const redis = { call: async () => [0] };
 const body = async (): Promise<void> => undefined;
-const WRONG = [undefined, null, 7, 'postgres://app:secret@db', {}, Promise.resolve(), grant, { name: 'n', token: 1 }, ['GET', 'k']];
+const WRONG = [
+  undefined,
+  null,
+  7,
+  'postgres://app:secret@db',
+  {},
+  Promise.resolve(),
+  grant,
+  { name: 'n', token: 1 },
+  ['GET', 'k'],
+];
 
 describe('quorate/fence', () => {
   it.each<[string, (wrong: never) => unknown]>([
@@ -23,16 +33,24 @@ describe('quorate/fence', () => {
     ['claim of fencingHeader', (wrong) => fence.fencingHeader(wrong)],
     ['header object of claimOf', (wrong) => fence.claimOf(wrong, 'n')],
     ['request of requestClaim', (wrong) => fence.requestClaim(wrong)],
-    ['option of fenceRequests', (wrong) => new Promise((_, next) => fence.fenceRequests(wrong)({} as never, {} as never, next))],
+    [
+      'option of fenceRequests',
+      (wrong) => new Promise((_, next) => fence.fenceRequests(wrong)({} as never, {} as never, next)),
+    ],
   ])('rejects a wrong %s with INVALID_ARGUMENT', async (_what, call) => {
     for (const wrong of WRONG) {
       const result = Promise.resolve().then(() => call(wrong as never));
-      await expect(result).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.not.stringContaining('secret') });
+      await expect(result).rejects.toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        detail: expect.not.stringContaining('secret'),
+      });
     }
   });
 
   it('rejects evictStale for MySQL, or if it is no boolean', async () => {
-    await expect(fence.fenced({ getConnection: vi.fn() }, claim, body, { evictStale: true })).rejects.toThrow('needs PostgreSQL');
+    await expect(fence.fenced({ getConnection: vi.fn() }, claim, body, { evictStale: true })).rejects.toThrow(
+      'needs PostgreSQL',
+    );
     await expect(fence.fenced(pool, claim, body, { evictStale: 'no' as never })).rejects.toThrow('boolean, not "no"');
   });
 

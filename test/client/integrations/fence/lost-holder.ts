@@ -13,7 +13,10 @@ export function startHolder(pool: SqlPool, name: string, token: number, options?
   const ending = new AbortController();
   const grant = { token, assertHeld: () => ending.signal.throwIfAborted() };
   const warn = vi.fn<(message: string) => void>();
-  defineHolder(grant, () => ({ deps: { clock: systemClock, logger: { ...silentLogger, warn } }, signals: [ending.signal] }));
+  defineHolder(grant, () => ({
+    deps: { clock: systemClock, logger: { ...silentLogger, warn } },
+    signals: [ending.signal],
+  }));
   const entered = createDeferred<Pick<Pool, 'query'>>();
   const finished = createDeferred<string>();
   const body = (tx: Pick<Pool, 'query'>): Promise<string> => {

@@ -83,7 +83,11 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
   });
 
   it('spares other names, schemas and databases', async () => {
-    const others = [start(1, { database: 'twin' }), start(1, { options: '-c search_path=aside' }), startHolder(open(), 'x', 1, EVICT)];
+    const others = [
+      start(1, { database: 'twin' }),
+      start(1, { options: '-c search_path=aside' }),
+      startHolder(open(), 'x', 1, EVICT),
+    ];
     await Promise.all(others.map(({ entered }) => entered));
     const old = await hold(1);
     expect([await start(2).finish(), await old.finish()]).toMatchObject(['committed', TERMINATED]);
