@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import * as fence from '../../../../client/integrations/fence/index.js';
 
 const grant = { token: 1, assertHeld: () => undefined };
@@ -48,7 +48,7 @@ describe('quorate/fence', () => {
   });
 
   it('rejects evictStale for MySQL, or if it is no boolean', async () => {
-    await expect(fence.fenced({ getConnection: vi.fn() }, claim, body, { evictStale: true })).rejects.toThrow(
+    await expect(fence.fenced({ getConnection: pool.connect }, claim, body, { evictStale: true })).rejects.toThrow(
       'needs PostgreSQL',
     );
     await expect(fence.fenced(pool, claim, body, { evictStale: 'no' as never })).rejects.toThrow('boolean, not "no"');

@@ -57,7 +57,9 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
   beforeEach(() => void (name = crypto.randomUUID()));
   afterEach(() => Promise.all(pools.splice(0).map((pool) => pool.end())));
 
-  describe.each([{}, EVICT])('with the options %o', (options) => testLoss((max) => open({ max }), options));
+  describe.each([{}, EVICT])('with the options %o', (options) => {
+    testLoss((max) => open({ max }), options);
+  });
 
   it.each([
     ['read committed', 1, 2],
@@ -124,8 +126,8 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
     waiting.catch(() => undefined);
     await untilBlocked();
     expect(await start(3).finish()).toBe('committed');
-    await expect(first.commit()).rejects.toThrow();
-    await expect(waiting.then(({ commit }) => commit())).rejects.toThrow();
+    await expect(first.commit()).rejects.toThrow(/terminat|not queryable|EPIPE|ECONNRESET/);
+    await expect(waiting.then(({ commit }) => commit())).rejects.toThrow(/terminat|not queryable|EPIPE|ECONNRESET/);
   });
 
   it('spares a transaction that has begun to end', async () => {
