@@ -7,7 +7,6 @@ import { createServer as createHttp2Server } from 'node:http2';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
-import type { Logger } from '../lib/logger.js';
 import { LogThrottle } from '../lib/log-throttle.js';
 import { GATEWAY_CODE_BYTES } from '../lib/memory-budget.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
@@ -25,7 +24,6 @@ export interface ClientHttpDeps extends RestApiDeps {
   /** The probe and metrics routes, which every HTTP port serves. */
   readonly routes: Routes;
   readonly originCheck: OriginCheck;
-  readonly logger: Logger;
   /** Default: the web console is not served. */
   readonly webConsole?: ConsoleDeps | undefined;
 }

@@ -18,7 +18,7 @@ export interface OriginCheckOptions {
 const CORS_HEADERS: OutgoingHttpHeaders = {
   'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',
   'access-control-allow-headers': 'accept, content-type, authorization, if-match, if-none-match, last-event-id',
-  'access-control-expose-headers': 'etag, quorate-revision',
+  'access-control-expose-headers': 'etag, quorate-revision, quorate-warning',
 };
 /** Single-label names and reserved suffixes. Public DNS cannot resolve them, so DNS rebinding cannot use them. */
 const PRIVATE_NAME = /^[^.]+$|\.(localhost|local|internal|svc)$/;

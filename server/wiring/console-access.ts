@@ -12,6 +12,7 @@ import { type Diagnosis, RENEWALS_MAX } from '../member/diagnosis/diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
 import { outcomeToError } from '../member/requests.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
+import { withoutAliases } from '../member/diagnosis/lock-aliases.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { audit } from '../rpc/call/audit.js';
 import { addressOn, credentialsIn } from '../rpc/call/credentials.js';
@@ -204,10 +205,11 @@ function leaseFacts(node: RaftNode, caller: Caller, id: bigint): LeaseFacts | un
   assertAllowed(node, caller, { kind: 'readLease', id });
   const lease = machine.leases.get(id);
   if (lease === undefined) return undefined;
+  const readable = machine.grants.namesOnLease(id).filter((name) => mayReadLock(machine, caller, name));
   return {
     ttlMs: lease.ttlMs,
     keyCount: machine.leases.keyCount(id),
-    locks: machine.grants.namesOnLease(id).filter((name) => mayReadLock(machine, caller, name)),
+    locks: withoutAliases(machine, id, readable),
     keys: () => {
       assertAllowed(node, caller, { kind: 'readLease', id });
       return node.machine.leases.keysOf(id);

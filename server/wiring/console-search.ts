@@ -4,6 +4,7 @@
  * the result is authorized again.
  */
 import { clientNameIn, shortClientName } from '#common/client-name.js';
+import { isRestAlias } from '#common/lock-names.js';
 import type { ClientLock, LeaseSearch, LockSearch } from '../http/console/console-port.js';
 import { countLeading } from '../lib/binary-search.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
@@ -52,8 +53,10 @@ export async function locksOfClient(
   const names = lockNames(() => node.machine.grants, prefixKeyRange(''));
   await visitInSlices(clock, names, (name) => {
     const { granted = [], waiting = [] } = node.machine.grants.queue(name) ?? {};
-    for (const { metadata, barsUntilMs, token, place, lease, grantedMs, cameMs } of [...granted, ...waiting]) {
+    for (const entry of [...granted, ...waiting]) {
+      const { metadata, barsUntilMs, token, place, lease, grantedMs, cameMs } = entry;
       if (!isOwn(metadata) || barsUntilMs > 0 || !mayReadLock(node.machine, caller, name)) continue;
+      if (isRestAlias(name, entry) && mayReadLock(node.machine, caller, `mutex/${name}`)) continue;
       const ageMs = node.machine.sessions.timeMs - (token > 0 ? grantedMs : cameMs);
       if (found.push({ name, token, place, lease, ageMs }) === limit) return false;
     }

@@ -6,10 +6,10 @@
 import { randomUUID } from 'node:crypto';
 import { LeaseDefinition, LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
 import { CoordinationDefinition, GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
 import { byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import { REST_ATTEMPT_PREFIX } from '../../member/diagnosis/loss-cause.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import { AS_MEMBER } from '../../member/member.js';
 import type { Caller } from '../../state/model/caller.js';

@@ -1,4 +1,5 @@
 /** The REST API for keys, watches, locks and elections. It calls the same services as gRPC clients do. */
+import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf } from '../../rpc/call/in-process.js';
 import { BadBody, readBody } from '../body.js';
@@ -11,11 +12,12 @@ import { CallFailed, Calls, replyWithFailure } from './calls.js';
 import { showLeader } from './elections.js';
 import { deleteKey, readKey, writeKey } from './keys.js';
 import { listKeys } from './list.js';
+import { LockWarnings } from './lock-warnings.js';
 import { releaseLock, renewLock, showLock, takeLock } from './locks.js';
 import { BadRequest, Target } from './target.js';
 import { type WatchDeps, watchKeys } from './watch.js';
 
-export type RestApiDeps = ApiDeps & LockDeps & WatchDeps;
+export type RestApiDeps = ApiDeps & LockDeps & WatchDeps & { readonly logger: Logger };
 
 type Serve = (exchange: Exchange, target: Target, calls: Calls, deps: RestApiDeps) => void | Promise<void>;
 
@@ -27,11 +29,20 @@ function handlersOf(deps: RestApiDeps): ReadonlyMap<string, Record<string, Serve
   const read: Serve = (exchange, target, calls) => (target.has('list') ? listKeys : readKey)(exchange, target, calls);
   // A handler that ignores the body still waits for the whole request, so that an aborted request has no effect.
   const whenComplete =
-    (serve: Serve): Serve =>
+    (serve: Serve, checker?: LockWarnings): Serve =>
     async (exchange, target, calls) => {
-      await readBody(exchange.request, messageBytesMax, deps);
+      const body = await readBody(exchange.request, messageBytesMax, deps);
+      checker?.check(exchange, target, body);
       await serve(exchange, target, calls, deps);
     };
+  const warnings = new LockWarnings(deps.clock, deps.logger);
+  const lockReads = (serve: Serve): Record<string, Serve> => {
+    const checked: Serve = (exchange, target, calls) => {
+      warnings.check(exchange, target);
+      return serve(exchange, target, calls, deps);
+    };
+    return { GET: checked, HEAD: checked };
+  };
   const write: Serve = async (exchange, target, calls) =>
     writeKey(exchange, target, calls, await readBody(exchange.request, messageBytesMax, deps));
   const post: Serve = async (exchange, target, calls) =>
@@ -39,15 +50,14 @@ function handlersOf(deps: RestApiDeps): ReadonlyMap<string, Record<string, Serve
   return new Map<string, Record<string, Serve>>([
     ['kv', { GET: read, HEAD: read, PUT: write, POST: post, DELETE: whenComplete(deleteKey) }],
     ['watch', { GET: watchKeys }],
-    ['elections', { GET: showLeader, HEAD: showLeader }],
+    ['elections', lockReads(showLeader)],
     [
       'locks',
       {
-        GET: showLock,
-        HEAD: showLock,
-        POST: whenComplete(takeLock),
-        PUT: whenComplete(renewLock),
-        DELETE: whenComplete(releaseLock),
+        ...lockReads(showLock),
+        POST: whenComplete(takeLock, warnings),
+        PUT: whenComplete(renewLock, warnings),
+        DELETE: whenComplete(releaseLock, warnings),
       },
     ],
   ]);

@@ -9,18 +9,20 @@ export class BadRequest extends Error {
 export class Target {
   /** The key, prefix or lock name: the decoded path after its first segment. */
   readonly name: Buffer;
+  /** True if the query repeats a parameter with another value. The last value applies. */
+  readonly hasConflictingValues: boolean;
   readonly #query: ReadonlyMap<string, Buffer>;
 
   /** `rest` is the path after its first segment. Throws BadRequest for an invalid percent-encoding. */
   constructor(rest: string, query: string) {
     this.name = decoded(rest);
     const given = query.split('&').filter((part) => part !== '');
-    this.#query = new Map(
-      given.map((part) => {
-        const [name = '', ...value] = part.split('=');
-        return [name, decoded(value.join('=').replaceAll('+', ' '))];
-      }),
-    );
+    const pairs = given.map((part): [string, Buffer] => {
+      const [name = '', ...value] = part.split('=');
+      return [name, decoded(value.join('=').replaceAll('+', ' '))];
+    });
+    this.#query = new Map(pairs);
+    this.hasConflictingValues = pairs.some(([name, value]) => this.#query.get(name)?.equals(value) === false);
   }
 
   /** Throws BadRequest for any query parameter that is not in `names`, so that a typo is not silently ignored. */

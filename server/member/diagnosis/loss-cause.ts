@@ -1,10 +1,8 @@
+import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
 import type { Command, Stamp } from '../../state/model/command.js';
 import type { Applied } from '../../state/model/result.js';
 
 export type LossCause = 'expired' | 'revoked' | 'forced';
-
-/** Starts the ID of each acquire request of the REST API. */
-export const REST_ATTEMPT_PREFIX = 'rest-';
 
 /**
  * Returns how a command takes locks from their holders, or undefined if it releases them. A revocation is the routine

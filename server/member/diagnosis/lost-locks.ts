@@ -2,6 +2,7 @@
  * Reports the locks, permits and leaderships that ended without a release, as events and log lines. Losses beyond a
  * rate limit are only counted. Similar names share a limit, so a rare lock is named even during a storm of others.
  */
+import { isRestAlias } from '#common/lock-names.js';
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -66,6 +67,7 @@ export class LostLocks {
     }
     for (const holder of holders) {
       for (const name of holder.names) {
+        if (isRestAlias(name, holder)) continue;
         if (this.#admit(cause, name)) this.#report(name, holder, cause, origin);
         else (this.#omitted ??= { count: 0, since: now, logIndex: origin.logIndex, example: name }).count += 1;
       }

@@ -6,6 +6,7 @@ import { isHeapReserved, limitFor, type Owner, type OwnerTally } from '../../lib
 import { ownerOfLease } from '../../state/lease/lease-table.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { labelOf, STATE_LIMITS } from '../owner-limits.js';
+import { withoutAliases } from './lock-aliases.js';
 
 /** See `ResourceUse` in diagnosis.proto. */
 export interface ResourceUse {
@@ -77,7 +78,7 @@ export function ownedLeases(machine: StateMachine, label: string, idsOnly: boole
     keys += leases.keyCount(lease.id);
     if (someKeys.length < Math.min(keys, EXAMPLES_MAX)) addExamples(someKeys, leases.keysOf(lease.id));
     if (someLocks.length < Math.min(grants.owners.of(owner).count, EXAMPLES_MAX))
-      addExamples(someLocks, grants.namesOnLease(lease.id));
+      addExamples(someLocks, withoutAliases(machine, lease.id, grants.namesOnLease(lease.id)));
   }
   const counts = { leases: leases.owners.of(owner).count, keys, locks: grants.owners.of(owner).count };
   return { ids, ...counts, someKeys, someLocks };
