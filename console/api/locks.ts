@@ -7,7 +7,7 @@ import {
   describeClient,
   findDeadlocks,
   formatBytes,
-  isInUse,
+  isListed,
   prefixRange,
   type Queue,
   type QueueEntry,
@@ -96,7 +96,7 @@ async function listPage(request: Request, order: keyof typeof ORDERS): Promise<L
   const page = order === 'name' ? { name: from.compare(key) > 0 ? from : key } : { name: key, after: from };
   const query = { ...page, rangeEnd, order: ORDERS[order], limit: PAGE_ROWS, skipDenied: true };
   const { queues, next } = await readGrantPage(admin, query, namespace);
-  return { rows: queues.filter(isInUse), pages: pageLinks(request, next && encodeName(next)), notices: [] };
+  return { rows: queues.filter(isListed), pages: pageLinks(request, next && encodeName(next)), notices: [] };
 }
 
 /** A program spells a lock without its namespace and kind, so the search matches any part of the full name. */
@@ -111,7 +111,7 @@ async function searchPage(request: Request, order: keyof typeof ORDERS): Promise
       found.push(queue);
   const weightOf = ({ waitingCount, granted }: Queue): number =>
     ({ name: 0, waiters: waitingCount, oldest: granted[0]?.ageMs ?? 0 })[order];
-  const matches = found.filter((one) => isInUse(one) && (order !== 'waiters' || one.waitingCount > 0));
+  const matches = found.filter((one) => isListed(one) && (order !== 'waiters' || one.waitingCount > 0));
   return {
     ...paged(
       request,

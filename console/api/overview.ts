@@ -1,4 +1,4 @@
-/** The Overview. It shows what `quoratectl doctor` shows. */
+/** The Overview. It shows what `quoratectl doctor` shows, except name conflicts, whose reads would distort its charts. */
 import {
   collectClusterView,
   collectedMembers,

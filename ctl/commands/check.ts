@@ -52,7 +52,7 @@ export const load: Command = async ({ opts, output, cluster, signal }) => {
   await write(0);
   const result = await applyLoad(asked, write, signal);
   // Diagnose the members before the test keys are deleted, because the deletion would distort their latencies.
-  const findings = loadFindings(await collectClusterView(target, undefined, false));
+  const findings = loadFindings(await collectClusterView(target, undefined, []));
   const isFastEnough = result.perSecond >= SHARE_MIN * asked.perSecond && result.maxMs <= LONGEST_MS;
   const passed = isFastEnough && result.failed === 0;
   const rate = `${asked.perSecond} writes per second`;

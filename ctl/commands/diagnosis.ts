@@ -10,7 +10,7 @@ import {
 } from '../inspect/doctor/cluster-view.js';
 import { formatConclusion, runChecks } from '../inspect/doctor/conclusion.js';
 import { countWarnings, type Finding, type Level } from '../inspect/doctor/finding.js';
-import { collectClusterView } from '../inspect/doctor/collect.js';
+import { collectClusterView, type ExtraCheck } from '../inspect/doctor/collect.js';
 import { UNDIALABLE } from '../inspect/doctor/quorum.js';
 import { retentionText } from '../inspect/doctor/space.js';
 import { mergeEvents } from '../inspect/events.js';
@@ -27,7 +27,7 @@ const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
 };
 
 export const status: Command = async (call) => {
-  const { view, findings, conclusion, headline, exit } = await diagnose(call, false);
+  const { view, findings, conclusion, headline, exit } = await diagnose(call, []);
   const members = view.members.map((member) => memberJson({ ...member, events: [] }));
   const shown = findings.filter(({ level, code }) => level !== 'hint' || code === UNDIALABLE);
   return {
@@ -44,8 +44,8 @@ export const status: Command = async (call) => {
   };
 };
 
-async function diagnose({ output, cluster }: Call, checksWork: boolean) {
-  const view = await collectClusterView(await cluster(), undefined, checksWork);
+async function diagnose({ output, cluster }: Call, checks: readonly ExtraCheck[]) {
+  const view = await collectClusterView(await cluster(), undefined, checks);
   const findings = runChecks(view);
   const conclusion = formatConclusion(view, findings);
   const isCritical = findings.some(({ level }) => level === 'critical');
@@ -81,7 +81,7 @@ function statusColumns({ members }: ClusterView): readonly Column<MemberView>[] 
 
 /** Prints the conclusion, all findings and the evidence, in a form that can be pasted into a ticket. */
 export const doctor: Command = async (call) => {
-  const { view, findings, conclusion, headline, exit } = await diagnose(call, true);
+  const { view, findings, conclusion, headline, exit } = await diagnose(call, ['work', 'names']);
   const isStrictFailure = call.opts.has('strict') && countWarnings(findings) > 0;
   return {
     json: { conclusion, findings, members: view.members.map(memberJson) },

@@ -9,6 +9,7 @@ import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
 import { forceRelease, queuesInUse, queueText, showEtcdQueue } from './locks.js';
+import { warnOfConflict, warnOfFullName } from './name-warnings.js';
 
 export const ls: Command = async (call) => {
   const { queues, note } = await queuesInUse(call);
@@ -34,6 +35,7 @@ export const show: Command = async (call) => {
   const isLocal = call.opts.has('local');
   const { admin } = await call.cluster();
   const found = await findQueues(await call.cluster(), name, ['election'], isLocal).catch(ignoreUnimplemented);
+  if (found !== undefined) await warnOfConflict(call);
   const [queue] = found?.queues ?? [];
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
@@ -46,9 +48,11 @@ export const show: Command = async (call) => {
   };
 };
 
-export const observe: Command = async ({ args, opts, output, cluster, signal }) => {
+export const observe: Command = async (call) => {
+  const { args, opts, output, cluster, signal } = call;
   const eventsMax = opts.number('events', 1) ?? Infinity;
   const { namespace, name } = await locateElection(await cluster(), args[0] ?? '');
+  if (name === args[0]) warnOfFullName(call, 'election');
   const client = await (await cluster()).client({ namespace });
   let printed = 0;
   for await (const observation of client.election(name).observe({ signal })) {

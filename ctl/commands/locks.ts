@@ -9,7 +9,6 @@ import {
   attemptJson,
   describeClient,
   findQueues,
-  isInUse,
   listQueues,
   lockKinds,
   type Queue,
@@ -26,6 +25,7 @@ import { type Column, grid, pairs } from '../output/grid.js';
 import { pluralize, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
+import { warnOfConflict } from './name-warnings.js';
 
 /** Lists the queues that have a holder or a waiter, and whose name starts with the command's PREFIX argument. */
 export async function queuesInUse({ args: [prefix = ''], opts, cluster }: Call) {
@@ -33,7 +33,7 @@ export async function queuesInUse({ args: [prefix = ''], opts, cluster }: Call) 
   const isLocal = opts.has('local');
   const { queues, member } = await listQueues(target, isLocal);
   return {
-    queues: queues.filter((queue) => queue.name.startsWith(prefix) && isInUse(queue)),
+    queues: queues.filter((queue) => queue.name.startsWith(prefix)),
     note: isLocal ? await localReadNote(target.admin, member) : undefined,
   };
 }
@@ -72,6 +72,7 @@ export const show: Command = async (call) => {
   const isLocal = call.opts.has('local');
   const { admin } = await call.cluster();
   const found = await findQueues(await call.cluster(), name, lockKinds, isLocal).catch(ignoreUnimplemented);
+  if (found !== undefined) await warnOfConflict(call);
   if (found === undefined || found.queues.length === 0) return showEtcdQueue(call, name, 'lock');
   const { queues } = found;
   const leases = queues.flatMap(({ granted }) => granted.map(({ lease }) => lease));
@@ -124,7 +125,7 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
 /** Shows a lock or election of etcd's concurrency API. Throws Failure if there is none with this name. */
 export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'election'): Promise<View> {
   const { admin, namespace } = await call.cluster();
-  const queue = await readEtcdQueue(admin, namespace + name, call.opts.has('local'));
+  const queue = await readEtcdQueue(admin, namespace + name, { serializable: call.opts.has('local') });
   const [holder, ...waiting] = queue;
   if (holder === undefined) {
     const hint = `\`quoratectl ${what}s ls\` lists the existing ${what}s`;

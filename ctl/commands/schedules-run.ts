@@ -5,6 +5,7 @@ import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.js';
 import { usageError } from '../core/failure.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
 import type { Command } from './command.js';
+import { warnOfFullName } from './name-warnings.js';
 
 /** A cron run's lease TTL, used to time SIGTERM and SIGKILL if renewals fail. Must match client/recipes/cron/perform.ts. */
 const TTL_MS = 10_000;
@@ -21,6 +22,7 @@ export const run: Command = async (call) => {
     throw usageError('a schedule needs --rule and --timezone', "such as --rule '0 3 * * *' --timezone Europe/Berlin");
   }
   const dayFields = opts.oneOf('day-fields', ['both', 'crontab']);
+  warnOfFullName(call, 'cron');
   const running = new Set<SupervisedRun>();
   const stop = new AbortController();
   const ended = once(stop.signal, 'abort');

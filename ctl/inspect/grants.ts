@@ -8,11 +8,12 @@ import {
   type GrantQueue,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { formatId } from '#common/format.js';
+import { isRestAlias } from '#common/lock-names.js';
 import { formatDuration } from '../core/duration.js';
 import { ignore } from '../core/failure.js';
 import { jsonBytes, formatBytes, tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
-import { type Entry, readRange } from './keys.js';
+import { type Entry, type ReadOptions, readRange } from './keys.js';
 import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.js';
 
 /** The SDK stores a lock as `KIND/NAME`, so that equal names of different kinds do not collide. */
@@ -49,6 +50,8 @@ export interface Queue {
   readonly granted: readonly QueueEntry[];
   readonly waiting: readonly QueueEntry[];
   readonly waitingCount: number;
+  /** True if the queue only repeats the REST requests of `mutex/NAME`. Lists omit it. */
+  readonly isAlias: boolean;
 }
 
 export interface Grants {
@@ -63,8 +66,9 @@ export async function listQueues(
   serializable: boolean,
 ): Promise<Grants> {
   const whole = readGrants(admin, prefixRange(Buffer.from(namespace)), serializable, namespace);
-  if (namespace !== '') return whole;
-  return (await whole.catch(ignore('PERMISSION_DENIED'))) ?? readPermittedQueues(admin, serializable);
+  const readable = await (namespace === '' ? whole.catch(ignore('PERMISSION_DENIED')) : whole);
+  const { queues, member } = readable ?? (await readPermittedQueues(admin, serializable));
+  return { queues: queues.filter(isListed), member };
 }
 
 /** Reads the queues that the user may read, sorted by name. Members of older releases deny the request. */
@@ -113,7 +117,9 @@ export async function readContendedQueues(admin: Admin): Promise<readonly Queue[
   // All queues are needed if there is a second page, which is also the case for older releases that ignore the order.
   const whole = next && (await readGrants(admin, ALL_NAMES, true).catch(ignore('PERMISSION_DENIED')));
   const all = whole?.queues ?? queues;
-  return all.filter(({ waitingCount }) => waitingCount > 0).toSorted((a, b) => a.fullName.compare(b.fullName));
+  return all
+    .filter((queue) => queue.waitingCount > 0 && isListed(queue))
+    .toSorted((a, b) => a.fullName.compare(b.fullName));
 }
 
 /** Returns the non-empty queues that `name` can refer to: `KIND/name` for each kind, or `name` as a full name. */
@@ -130,13 +136,15 @@ export async function findQueues(
   const results = await Promise.all(reads.map((read) => read.catch(ignore('PERMISSION_DENIED'))));
   const found = results.filter((grants) => grants !== undefined);
   const queues = found.flatMap((grants) => grants.queues).filter(isInUse);
+  const listed = queues.filter(isListed);
   // A user with one prefix may read only some of the names. A denial is thrown only if it can hide the lock.
   const isReadableFullName = splitFullName(name, kinds) !== undefined && results.at(-1) !== undefined;
   if (queues.length === 0 && !isReadableFullName) await Promise.all(reads);
-  return { queues, member: found[0]?.member ?? '' };
+  return { queues: listed.length > 0 ? listed : queues, member: found[0]?.member ?? '' };
 }
 
 export const isInUse = ({ granted, waitingCount }: Queue): boolean => granted.length + waitingCount > 0;
+export const isListed = (queue: Queue): boolean => isInUse(queue) && !queue.isAlias;
 
 /** Describes a holder or waiter by its metadata, or else by its owner string or lease. */
 export function describeClient({ metadata, owner, lease }: QueueEntry): string {
@@ -152,7 +160,7 @@ export function ageText({ ageMs }: QueueEntry): string {
   return ageMs < STEP_MS ? `<${formatDuration(STEP_MS)}` : formatDuration(ageMs);
 }
 
-export function queueJson(queue: Queue): object {
+export function queueJson({ isAlias: _isAlias, ...queue }: Queue): object {
   const { fullName, granted, waiting } = queue;
   return {
     ...queue,
@@ -189,6 +197,8 @@ function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue, namespa
   const relative = name.subarray(Buffer.byteLength(namespace));
   const text = tryDecodeUtf8(relative) ?? relative.toString('latin1');
   const parts = splitFullName(text, [...lockKinds, 'election']);
+  const hasAlias = ({ attempt, names }: GrantEntry): boolean =>
+    isRestAlias(name.toString('latin1'), { attempt, names: names.map((one) => one.toString('latin1')) });
   return {
     kind: parts?.kind ?? 'other',
     name: parts?.namespace === '' ? parts.name : text,
@@ -196,6 +206,8 @@ function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue, namespa
     granted: granted.map(attemptFrom),
     waiting: waiting.map(attemptFrom),
     waitingCount,
+    // The list of a namespace lacks `mutex/NAME`, so the alias is the only row of the lock there.
+    isAlias: namespace === '' && granted.every(hasAlias) && waiting.every(hasAlias),
   };
 }
 
@@ -220,10 +232,10 @@ function attemptFrom(entry: GrantEntry): QueueEntry {
 export async function readEtcdQueue(
   admin: Admin,
   name: string,
-  serializable: boolean,
+  options: ReadOptions,
 ): Promise<readonly (Entry & { readonly lease: string })[]> {
   const prefix = Buffer.from(`${name}/`);
-  const { entries } = await readRange(admin, prefixRange(prefix), { serializable });
+  const { entries } = await readRange(admin, prefixRange(prefix), options);
   return entries
     .filter((entry): entry is Entry & { readonly lease: string } => {
       const { key, lease } = entry;

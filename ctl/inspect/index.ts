@@ -28,7 +28,7 @@ export { type FeedInfo, feeds, feedStateText } from './feeds.js';
 export {
   ageText,
   describeClient,
-  isInUse,
+  isListed,
   lockKinds,
   type Queue,
   type QueueEntry,

@@ -22,6 +22,20 @@ Processes that remain after the command exits are killed after 5 s. Then the loc
 Exit codes: the command's own; 123 the lock was lost; 124 the lock was not acquired; 125 quoratectl
 failed; 126 the command cannot be run; 127 the command was not found.`;
 
+const runOptions: readonly OptionSpec[] = [
+  { name: 'wait', value: 'TIME', summary: 'maximum time to wait for the lock; default: no limit' },
+  { name: 'no-wait', summary: 'do not wait for the lock' },
+  {
+    name: 'if-held',
+    value: 'fail|skip',
+    summary: 'if the lock is not acquired, exit with 124 (fail, default) or 0 (skip)',
+  },
+  { name: 'ttl', value: 'TIME', summary: 'TTL of the lease that holds the lock; default 15s' },
+  { name: 'lock-delay', value: 'TIME', summary: 'keep the lock unavailable for this long after it is lost' },
+  { name: 'outage-grace', value: 'TIME', summary: 'let a fenced command run this long past the TTL in an outage' },
+  hangupOption,
+];
+
 export const lockCommands: readonly CommandSpec[] = [
   {
     name: 'locks ls',
@@ -51,19 +65,7 @@ etcd's own API are found as well.`,
     args: 'LOCK -- COMMAND [ARGUMENT...]',
     summary: 'run a command under a lock, and stop it if the lock is lost',
     details: RUN_DETAILS,
-    options: [
-      { name: 'wait', value: 'TIME', summary: 'maximum time to wait for the lock; default: no limit' },
-      { name: 'no-wait', summary: 'do not wait for the lock' },
-      {
-        name: 'if-held',
-        value: 'fail|skip',
-        summary: 'if the lock is not acquired, exit with 124 (fail, default) or 0 (skip)',
-      },
-      { name: 'ttl', value: 'TIME', summary: 'TTL of the lease that holds the lock; default 15s' },
-      { name: 'lock-delay', value: 'TIME', summary: 'keep the lock unavailable for this long after it is lost' },
-      { name: 'outage-grace', value: 'TIME', summary: 'let a fenced command run this long past the TTL in an outage' },
-      hangupOption,
-    ],
+    options: runOptions,
     takesSignals: true,
     load: async () => (await import('../commands/locks-run.js')).run,
   },
@@ -102,6 +104,19 @@ may keep running until it is notified, so check first what it is doing.`,
     summary: 'print the leader of an election, and every change',
     options: [eventsOption],
     load: async () => (await import('../commands/elections.js')).observe,
+  },
+  {
+    name: 'elections run',
+    args: 'ELECTION -- COMMAND [ARGUMENT...]',
+    summary: 'run a command as the leader, and stop it if the term is lost',
+    details: `Campaigns in the election of client.election(ELECTION), runs the command for one term, and resigns.
+It does not campaign again after a loss, so run it under a supervisor that restarts it.
+
+The leadership is a lock, with the environment, signals, limits and exit codes that
+\`quoratectl help locks run\` describes.`,
+    options: [{ name: 'value', value: 'TEXT', summary: 'value that observers see, such as an address' }, ...runOptions],
+    takesSignals: true,
+    load: async () => (await import('../commands/elections-run.js')).run,
   },
   {
     name: 'elections resign',

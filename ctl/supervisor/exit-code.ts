@@ -1,4 +1,4 @@
-/** The exit codes of `locks run` and `cron run`: the command's own code, or one that explains why it did not finish. */
+/** The exit codes of the `run` commands: the command's own code, or one that explains why it did not finish. */
 import { constants } from 'node:os';
 import { oneLine } from '../output/text.js';
 import type { Output } from '../output/output.js';

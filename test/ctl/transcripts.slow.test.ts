@@ -422,7 +422,17 @@ it('quoratectl feeds commands match their output snapshot', async () => {
 
 it('every quoratectl command has an output snapshot or its own test suite', () => {
   // Their own suites run them as processes.
-  const others = ['locks run', 'cron run', 'backup restore', 'status', 'doctor', 'top', 'check load', 'check disk'];
+  const others = [
+    'locks run',
+    'elections run',
+    'cron run',
+    'backup restore',
+    'status',
+    'doctor',
+    'top',
+    'check load',
+    'check disk',
+  ];
   others.push('events');
   const untried = commands.filter(({ name }) => !others.includes(name) && !typed.some((line) => line.startsWith(name)));
   expect(untried.map(({ name }) => name)).toEqual([]);

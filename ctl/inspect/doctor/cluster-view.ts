@@ -2,6 +2,7 @@
 import type { ClusterEvent, MemberReport, MemberStatus } from '@quorate/client';
 import type { Deadlock } from '../deadlocks.js';
 import type { Queue } from '../grants.js';
+import type { NameConflict } from '../name-conflicts.js';
 import type { StuckReport } from '../stuck.js';
 import { jsonBytes } from '../../output/text.js';
 
@@ -59,6 +60,7 @@ export interface ClusterView {
   readonly queues: readonly Queue[];
   readonly deadlocks: readonly Deadlock[];
   readonly leases: readonly HeldLease[];
+  readonly conflicts: readonly NameConflict[];
   /** Undefined if the work was not checked, as with etcd. */
   readonly stuck?: StuckReport | undefined;
 }

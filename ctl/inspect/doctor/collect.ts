@@ -5,6 +5,7 @@ import { findDeadlocks } from '../deadlocks.js';
 import { type Queue, readContendedQueues, describeClient } from '../grants.js';
 import type { ClusterAccess } from '../cluster.js';
 import { parseLeaseId, readRenewals } from '../leases.js';
+import { readNameConflicts } from '../name-conflicts.js';
 import { readStuckWork, type StuckReport } from '../stuck.js';
 import { queryMembers } from './query-members.js';
 import { appliedOf, isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
@@ -12,22 +13,26 @@ import { appliedOf, isReachable, type HeldLease, leaderOf, type MemberView, type
 /** Maximum number of contended locks whose lease is checked, starting with the longest queues. */
 const LEASES_MAX = 50;
 
+/** A check that needs reads of its own. */
+export type ExtraCheck = 'work' | 'names';
+
 /** `query` returns the state of the members. Default: each member is queried at its client URL. */
 export async function collectClusterView(
   cluster: ClusterAccess,
   query = queryMembers,
-  checksWork = true,
+  checks: readonly ExtraCheck[] = ['work'],
 ): Promise<ClusterView> {
   const collectedAt = Date.now();
   const { members, endpoints } = await query(cluster);
   const isQuorate = members.some(({ report }) => report !== undefined);
   // If the read fails, for example for lack of permissions, the lock checks are skipped.
   const queues = isQuorate ? await readContendedQueues(cluster.admin).catch(() => []) : [];
-  const [leases, stuck] = await Promise.all([
+  const [leases, stuck, conflicts] = await Promise.all([
     heldLeases(cluster, members, queues),
-    checksWork ? stuckWork(cluster, members) : undefined,
+    checks.includes('work') ? stuckWork(cluster, members) : undefined,
+    isQuorate && checks.includes('names') ? readNameConflicts(cluster.admin).catch(() => []) : [],
   ]);
-  return { collectedAt, members, endpoints, queues, deadlocks: findDeadlocks(queues), leases, stuck };
+  return { collectedAt, members, endpoints, queues, deadlocks: findDeadlocks(queues), leases, stuck, conflicts };
 }
 
 /**

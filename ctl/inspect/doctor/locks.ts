@@ -1,7 +1,8 @@
-/** Lock checks: deadlocks, holders that stopped renewing their lease, and locks that are held for a long time. */
+/** Lock checks: deadlocks, name conflicts, holders that stopped renewing their lease, and long holds. */
 import { shellWord } from '#common/format.js';
 import { deadlockText } from '../deadlocks.js';
 import { describeClient } from '../grants.js';
+import { conflictText, type NameConflict } from '../name-conflicts.js';
 import { formatDuration } from '../../core/duration.js';
 import { encodeName, pluralize } from '../../output/text.js';
 import { type Finding, shortName, type Subject } from './finding.js';
@@ -10,8 +11,10 @@ import type { HeldLease, ClusterView } from './cluster-view.js';
 const HOUR_MS = 3_600_000;
 /** A lease with less than this fraction of its TTL left is overdue, because clients renew after a third of the TTL. */
 const OVERDUE_SHARE = 0.5;
+/** One mistake in a program can affect any number of names, so only the first conflicts are reported. */
+const CONFLICTS_MAX = 10;
 
-export function lockFindings({ queues, deadlocks, leases }: ClusterView): readonly Finding[] {
+export function lockFindings({ queues, deadlocks, leases, conflicts }: ClusterView): readonly Finding[] {
   return [
     ...deadlocks.map(
       (deadlock): Finding => ({
@@ -24,6 +27,7 @@ export function lockFindings({ queues, deadlocks, leases }: ClusterView): readon
         advice: `release one of the locks with ${deadlock.map(forceText).join(' or ')}, and make the programs acquire their locks together with multiLock`,
       }),
     ),
+    ...conflicts.slice(0, CONFLICTS_MAX).map(mixedKinds),
     ...leases.filter(isOverdue).map(stuckHolder),
     ...queues
       // It is normal for election candidates and the standby consumers of a feed to wait for a long time.
@@ -41,6 +45,20 @@ export function lockFindings({ queues, deadlocks, leases }: ClusterView): readon
         }),
       ),
   ];
+}
+
+/** The finding is an advisory, because the locks may protect different resources. */
+function mixedKinds(conflict: NameConflict): Finding {
+  return {
+    level: 'warning',
+    code: 'mixed-lock-kinds',
+    isAdvisory: true,
+    headline: `${shortName(conflict.name)} is held as different kinds of lock`,
+    subjects: conflict.uses.filter(({ kind }) => kind !== 'etcd').map(lockSubject),
+    what: conflictText(conflict),
+    effect: 'these holders do not exclude each other',
+    advice: 'if they protect one resource, use one kind of lock in all programs; see docs/guides/other-languages.md',
+  };
 }
 
 function lockSubject({ fullName }: { readonly fullName: Buffer }): Subject {

@@ -1,0 +1,47 @@
+/** `elections run`: runs a command during one term as the leader of an election. */
+import { once } from 'node:events';
+import type { Client, Term } from '@quorate/client';
+import { ignore, toFailure } from '../core/failure.js';
+import { isInUse, readGrantPage } from '../inspect/grants.js';
+import type { Command } from './command.js';
+import { type Holding, type HoldOptions, runHolding } from './run-holding.js';
+
+export const run: Command = (call) => {
+  const [name = ''] = call.args;
+  const value = call.opts.text('value') ?? '';
+  const fullName = Buffer.from(`${call.opts.text('namespace') ?? ''}election/${name}`);
+  const acquire = (client: Client, options: HoldOptions): Promise<Holding> => campaign(client, name, value, options);
+  /** Resolves with undefined if the user may not read the election. */
+  const isTaken = async ({ admin }: Client): Promise<boolean | undefined> =>
+    (await readGrantPage(admin, { name: fullName }).catch(ignore('PERMISSION_DENIED')))?.queues.some(isInUse);
+  return runHolding(call, {
+    kind: 'election',
+    noun: 'election',
+    acquire,
+    // A campaign always waits. The read after its timeout distinguishes a faster rival from an unreachable cluster.
+    async tryAcquire(client, options) {
+      if ((await isTaken(client)) === true) return undefined;
+      return acquire(client, options).catch(async (error: unknown) => {
+        if (toFailure(error).code !== 'DEADLINE_EXCEEDED' || (await isTaken(client)) === false) throw error;
+        return undefined;
+      });
+    },
+  });
+};
+
+/** Resolves with the first term, and keeps `lead` from campaigning for another. */
+function campaign(client: Client, name: string, value: string, options: HoldOptions): Promise<Holding> {
+  const over = new AbortController();
+  const signal = AbortSignal.any([options.signal, over.signal]);
+  return new Promise((resolve, reject) => {
+    const hold = async (term: Term): Promise<void> => {
+      resolve({ grant: term, release: (limits) => term.resign(limits) });
+      await once(term.signal, 'abort');
+      over.abort();
+    };
+    client
+      .election(name)
+      .lead(hold, { ...options, value, signal })
+      .catch(reject);
+  });
+}
