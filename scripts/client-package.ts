@@ -13,6 +13,8 @@ const INCLUDED =
   /^(?:cjs\/)?(?:package\.json|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
 /** The modules of `@bufbuild/protobuf` that the generated code needs. Each starts with its license. */
 const RUNTIME = ['proto-int64', 'wire/binary-encoding', 'wire/text-encoding', 'wire/varint'];
+/** The `.proto` files for clients in other languages, at the same paths as in the package `quorate`. */
+const PUBLIC_PROTOS = ['proto/etcd', 'proto/quorate/v1'];
 
 /** Writes the package to client/dist/package. It needs the complete folder dist/. */
 export async function assembleClientPackage(): Promise<void> {
@@ -34,6 +36,7 @@ export async function assembleClientPackage(): Promise<void> {
     const code = `export * from '${specifier(former, module)}.js';\n`;
     for (const extension of ['.js', '.d.ts']) await write(former + extension, code);
   }
+  for (const folder of PUBLIC_PROTOS) await cp(join(root, folder), join(target, folder), { recursive: true });
   for (const file of ['LICENSE', 'client/README.md']) await cp(join(root, file), join(target, posix.basename(file)));
   await writeFile(join(target, 'package.json'), `${JSON.stringify(await createManifest(), null, 2)}\n`);
 }

@@ -7,6 +7,7 @@
  *   docs: polls      Like `runs`, but is repeated until it succeeds, because members may still be starting.
  *   docs: runs       Every line must succeed, in one shell. A block that uses etcdctl runs once for each etcdctl release.
  *   docs: kubernetes Runs in `npm run test:kubernetes`, under the name that follows.
+ *   docs: languages  Runs in other-languages.long.test.ts, under the name that follows.
  *   docs: mentions   Is not run, for example because it needs Docker or would start this test again.
  *
  * Before its first `serves` block, a page runs against the local cluster of docs/operations/bootstrap.md.
@@ -129,7 +130,7 @@ function etcdctlPaths(): readonly string[] {
 it('every shell code block in the documentation has a marker that specifies whether and how the tests run it', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
     blocks
-      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'mentions'].includes(kind))
+      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'languages', 'mentions'].includes(kind))
       .map(({ script }) => ({ path, script })),
   );
   expect(unmarked).toEqual([]);

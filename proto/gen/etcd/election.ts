@@ -24,7 +24,11 @@ export const protobufPackage = "v3electionpb";
 
 export const protobufFileName = "etcd/election.proto";
 
-/** etcd's Election service: leader election among clients, which the server implements with keys and leases. */
+/**
+ * etcd's Election service: leader election among clients, which the server implements with keys and leases.
+ * `client.election(NAME)` of the SDK elects its own leader. To join it, acquire `election/NAME` with
+ * quorate.v1.Coordination.
+ */
 
 /** Enters the caller as a candidate in an election. */
 export interface CampaignRequest {

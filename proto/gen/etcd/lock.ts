@@ -21,7 +21,10 @@ export const protobufPackage = "v3lockpb";
 
 export const protobufFileName = "etcd/lock.proto";
 
-/** etcd's Lock service: mutual exclusion, which the server implements with keys and leases. */
+/**
+ * etcd's Lock service: mutual exclusion, which the server implements with keys and leases.
+ * These locks do not exclude `client.mutex(NAME)` of the SDK. For that, acquire `mutex/NAME` with quorate.v1.Coordination.
+ */
 
 /** Requests a lock. */
 export interface LockRequest {

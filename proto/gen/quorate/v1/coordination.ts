@@ -28,6 +28,15 @@ export const protobufFileName = "quorate/v1/coordination.proto";
  * client identifies its request by an attempt ID that it chooses. A request that succeeds holds a grant (the lock,
  * permit or leadership), whose fencing token is higher than that of every earlier grant.
  *
+ * Requests exclude each other only if their names are equal. To share a lock with the Node.js SDK, use its full name:
+ *
+ *   mutex/NAME      client.mutex, locks.request, multiLock, POST /locks/NAME, quoratectl locks run
+ *   election/NAME   client.election, quoratectl elections run. Exclusive, with the leader's `value`
+ *   rwLock/NAME     client.rwLock. Readers use the shared mode
+ *   semaphore/NAME  client.semaphore. Shared mode, with the number of permits as `capacity`
+ *
+ * The `namespace` of an SDK client comes first, as in `orders/mutex/NAME`. etcd's Lock and Election services are separate.
+ *
  * Compatibility: fields are only added, never renumbered or reused.
  */
 
@@ -101,7 +110,7 @@ export interface GrantAcquireRequest {
   attempt: string;
   /**
    * The names of the locks: 1 to 128, of at most 1,024 bytes each. They are granted together or not at all. More than
-   * 16 names require feature level 7.
+   * 16 names require feature level 7. The SDK's names have a prefix, as in `mutex/NAME` and `election/NAME`.
    */
   names: Buffer[];
   /**
@@ -307,7 +316,7 @@ export interface GrantProclaimResponse {
 
 /** Forcibly releases another client's lock, semaphore permit or leadership. */
 export interface GrantForceRequest {
-  /** The name of the lock, semaphore or election. */
+  /** The full name, such as `mutex/NAME` or `election/NAME`. */
   name: Buffer;
   /** The fencing token of the holder to evict, so that a newer holder is not affected by mistake. */
   token: bigint;
@@ -368,7 +377,7 @@ export interface GrantDescribeResponse {
 
 /** The holders and waiters of one lock, semaphore or election. */
 export interface GrantQueue {
-  /** The name of the lock, semaphore or election. */
+  /** The full name, such as `mutex/NAME` or `election/NAME`. */
   name: Buffer;
   /** The version of all lock state when this queue was read: a cluster-wide count of changes to holders and waiters. */
   change: bigint;
@@ -437,7 +446,7 @@ export interface GrantWait {
 
 /** Selects the lock, semaphore or election to observe. */
 export interface GrantObserveRequest {
-  /** The name of the lock, semaphore or election. */
+  /** The full name, such as `mutex/NAME` or `election/NAME`. */
   name: Buffer;
   /** The last lock state version (`change`) that the client has seen. Only newer states are sent. 0 sends the state now. */
   change: bigint;
