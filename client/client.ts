@@ -14,7 +14,7 @@ import type { Admission } from './recipes/runtime/admission.js';
 import { Barrier } from './recipes/locks/barrier.js';
 import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';
-import { Election } from './recipes/locks/election.js';
+import { Election, type FullElection } from './recipes/locks/election.js';
 import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
 import { CrowdLimits } from './recipes/locks/crowd-limits.js';
 import { Latch } from './recipes/locks/latch.js';
@@ -257,12 +257,12 @@ export class Client implements AsyncDisposable {
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
-  election(name: string): Election {
+  election(name: string): FullElection {
     checkOptions(this.#deps, 'client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
     const { observe, admin } = this.#deps;
     const open = (): ObserveStream => new ObserveStream(stored, observe, () => readHolders(admin.rpc, stored));
-    return new Election(this.#grants, stored, open);
+    return new Election(this.#grants, stored, open, (options) => readHolders(admin.rpc, stored, options));
   }
 
   /**

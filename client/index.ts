@@ -90,7 +90,16 @@ export { type Endpoints, parseEndpoints } from './core/endpoints.js';
 export type { ErrorCode } from './core/error-code.js';
 export type { AcquireOptions } from './recipes/locks/acquire.js';
 export type { Barrier, EnterOptions, Presence } from './recipes/locks/barrier.js';
-export type { Election, Leader, LeadOptions, Observation, Term } from './recipes/locks/election.js';
+export type {
+  CampaignOptions,
+  Election,
+  FullElection,
+  FullTerm,
+  Leader,
+  LeadOptions,
+  Observation,
+  Term,
+} from './recipes/locks/election.js';
 export type { Grant, GrantState } from './recipes/locks/grant.js';
 export type { GrantEvent, GrantKind, GrantTrace } from './recipes/locks/grant-trace.js';
 export type { Config, ConfigChange, ConfigOptions } from './recipes/data/config.js';

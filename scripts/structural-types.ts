@@ -11,11 +11,35 @@ export function makeStructural(declarations: string): string {
 
 /**
  * Rewrites the members that released types have gained, so that both an application's older fakes and its calls compile.
- * A fake needs the member to be optional, and strict TypeScript calls an optional member only if its type is `any`.
- * A new internal member has the tags `internal` and `hidden`, and is removed.
+ *
+ * - A member with the tags `internal` and `hidden` is removed. If it is public, a subtype such as `FullTerm` declares it.
+ * - A signature provides such a subtype as `Types[0]`. A call uses the default of `Types`, which has the subtype. Fakes,
+ *   `Parameters` and `ReturnType` use its constraint, which has the released type.
+ * - A variable can infer the type `FullElection` and later get a fake, so its new methods are optional. They are callable
+ *   in strict TypeScript, because inference through a mapped type removes `undefined` and keeps the `?`.
+ * - `whenHeld` is a member of the released classes themselves. Only `any` is callable and also accepts the `undefined`
+ *   that a mapped mock type adds to an optional member.
  */
 export function admitOlderFakes(declarations: string): string {
   return declarations
     .replaceAll(/^ +\/\*\*[\s*]*@internal @hidden[\s\S]*?\*\/\n.*;\n/gm, '')
-    .replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;');
+    .replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;')
+    .replace('get lostSignal(): AbortSignal;', 'readonly lostSignal?: AbortSignal;')
+    .replace(
+      'lead<Result>(body: (term: FullTerm)',
+      'lead<Result, Types extends [Term] = [FullTerm]>(body: (term: Types[0])',
+    )
+    .replace(
+      'election(name: string): FullElection;',
+      "election<Types extends [import('./recipes/locks/election.js').Election] = [FullElection]>(name: string): Types[0];",
+    )
+    .replace(
+      'export interface FullElection extends Election {',
+      [
+        'export interface FullElection extends Election, OptionalInFakes<ElectionMethods> {}',
+        'type OrUndefined<T> = { [Name in keyof T]: T[Name] | undefined };',
+        'type OptionalInFakes<T> = Partial<T> extends OrUndefined<infer Defined> ? Defined : never;',
+        'interface ElectionMethods {',
+      ].join('\n'),
+    );
 }

@@ -208,6 +208,8 @@ async function inTerm(client: Client, use: (term: Term) => Promise<unknown>): Pr
 }
 const election: Rows<Election> & Rows<Term> = {
   lead: (client) => () => client.election(fresh()).lead((term) => aborted(term.signal)),
+  campaign: (client) => async () => aborted((await client.election(fresh()).campaign()).signal),
+  leader: (client) => () => client.election(fresh()).leader(),
   observe: (client) => () => drained(client.election(fresh()).observe()),
   assertHeld: nothing,
   entry: nothing,

@@ -21,6 +21,8 @@ const CALLS: Record<string, (client: Client) => Promise<unknown>> = {
   'rwLock.read': (client) => client.rwLock('r').read(limit),
   'semaphore.tryRun': (client) => client.semaphore('s', { permits: 1 }).tryRun(never, limit),
   'election.lead': (client) => client.election('e').lead(never, limit),
+  'election.campaign': (client) => client.election('e').campaign(limit),
+  'election.leader': (client) => client.election('e').leader(limit),
   'barrier.enter': (client) => client.barrier('b').enter({ count: 2, ...limit }),
   'latch.wait': (client) => client.latch('l', ['a']).wait(limit),
   'client.once': (client) => client.once('o', never, limit),

@@ -6,7 +6,7 @@ import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
 import { CRON_OPTIONS, type CronOptions } from '../../recipes/cron/spec.js';
-import type { LeadOptions, Term } from '../../recipes/locks/election.js';
+import type { FullTerm, LeadOptions } from '../../recipes/locks/election.js';
 import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';
 
@@ -58,19 +58,19 @@ export function ClusterCron(name: string, options: CronOptions): JobDecorator<Cr
 }
 
 /**
- * Calls the method each time this instance becomes the leader of the election `name`. The method receives the `Term`,
+ * Calls the method each time this instance becomes the leader of the election `name`. The method receives the term,
  * and must stop its work when `term.stopSignal` aborts. If the method returns, the instance remains the leader. If it
  * throws, the instance logs the error, resigns, and campaigns again after a backoff of 1 to 30 s.
  *
  * @example
  * ```ts
  * @LeaderOnly('indexer')
- * async index(term: Term): Promise<void> {
+ * async index(term: FullTerm): Promise<void> {
  *   while (!term.stopSignal.aborted) await this.indexNextBatch(term.token);
  * }
  * ```
  */
-export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<Term> {
+export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<FullTerm> {
   checkOptions(DEFAULT_POLICY, '@LeaderOnly', options, LEADER_ONLY_OPTIONS, rejectAll);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   graceOf(options);

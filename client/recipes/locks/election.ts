@@ -8,7 +8,7 @@ import { checkCapacity } from '../../core/capacity.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { invalid } from '../../core/numbers.js';
-import { checkOptions } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -17,20 +17,26 @@ import { warnIfSeconds } from '../../core/durations.js';
 import { reportLateError } from '../runtime/late-errors.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
+import type { Holder, Observed } from '../../wire/observe-wire.js';
 import type { Guard } from '../../wire/txn-wire.js';
-import { acquireGrant, type AcquireOptions, type GrantDeps } from './acquire.js';
+import { ACQUIRE_OPTIONS, acquireGrant, type AcquireOptions, type GrantDeps, type GrantSpec } from './acquire.js';
 import type { Grant, GrantState } from './grant.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { afterAbort, checkStopTimeout } from '../runtime/stopping.js';
 import { isUnreachable } from '../runtime/unreachable.js';
+import { LeftoverWork } from './leftover-work.js';
 import { startWhenHeld } from './run-under.js';
 import { enforceStopTimeout, OVERRUN_MS } from './stop-timeout.js';
 
-/** Options of {@link Election.lead}. `signal` cancels campaigning, and aborts the `stopSignal` of a current term. */
-export interface LeadOptions extends AcquireOptions {
+/** Options of {@link FullElection.campaign}. */
+export interface CampaignOptions extends AcquireOptions {
   /** The value that observers see while this candidate leads, at most 4,096 bytes. Default: empty. */
   readonly value?: Bytes;
+}
+
+/** Options of {@link Election.lead}. `signal` cancels campaigning, and aborts the `stopSignal` of a current term. */
+export interface LeadOptions extends CampaignOptions {
   /** How many ms the callback may run after the term is lost, before `lead` throws TERM_OVERRUN. Default: 5,000. */
   readonly stopTimeout?: number;
   /**
@@ -43,16 +49,19 @@ export interface LeadOptions extends AcquireOptions {
 type Body<Result> = (term: Term) => Promise<Result> | Result;
 type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { readonly kind: 'lost' };
 
-/** One period of leadership, passed to the callback of {@link Election.lead}. It is unrelated to Raft terms. */
+/** One period of leadership, which is unrelated to Raft terms. The client's terms have the type {@link FullTerm}. */
 export class Term {
   readonly #grant: Grant;
-  readonly #ending = new AbortController();
+  /** Only the term of a callback has a `signal` that can abort before the loss. */
+  readonly #ending: AbortController | undefined;
   #isStopped = false;
 
   /** @internal */
-  constructor(grant: Grant) {
+  constructor(grant: Grant, { hasCallback }: { readonly hasCallback: boolean }) {
     this.#grant = grant;
-    grant.whenLost(() => this.#ending.abort(grant.signal.reason));
+    if (!hasCallback) return;
+    this.#ending = new AbortController();
+    grant.whenLost(() => this.#ending?.abort(grant.signal.reason));
     onAbort(this.signal, () => this.requestStop(this.signal.reason));
   }
 
@@ -61,17 +70,19 @@ export class Term {
     return this.#grant.token;
   }
   /**
-   * Aborts with GRANT_LOST when the leadership is lost or the client starts closing. A closing client keeps the
-   * leadership until the callback of `lead` returns or the timeout of `close` passes.
+   * Aborts with GRANT_LOST when the leadership is lost. In `lead`, it also aborts when the client starts closing,
+   * although the client keeps the leadership until the callback returns or the timeout of `close` passes.
    */
   get signal(): AbortSignal {
-    return this.#ending.signal;
+    return this.#ending?.signal ?? this.#grant.signal;
   }
   /**
    * Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. Always set;
-   * optional so that older fakes compile.
+   * optional in the published `Term` so that older fakes compile, and required in {@link FullTerm}.
    */
-  declare readonly lostSignal?: AbortSignal;
+  get lostSignal(): AbortSignal {
+    return this.#grant.signal;
+  }
   /**
    * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
    * `lead` aborts. In that case the term lasts until the callback has returned, unless `forceResign` is set.
@@ -118,16 +129,15 @@ export class Term {
   releaseOp(): Op<undefined> {
     return this.#grant.releaseOp();
   }
+  /** @internal @hidden Published by `FullTerm`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.resign();
+  }
   toJSON(): object {
     return this.#grant.toJSON();
   }
   static {
     printAsJson(Term);
-    Object.defineProperty(Term.prototype, 'lostSignal', {
-      get(this: Term): AbortSignal {
-        return this.#grant.signal;
-      },
-    });
   }
   /** @internal Aborts `stopSignal`. */
   requestStop(reason: unknown): void {
@@ -136,7 +146,7 @@ export class Term {
   /** @internal Aborts `signal` because the client is closing. */
   stop(): void {
     this.#isStopped = true;
-    this.#ending.abort(stillHeld('the client is closing'));
+    this.#ending?.abort(stillHeld('the client is closing'));
   }
   /** @internal */
   get isStopped(): boolean {
@@ -152,42 +162,88 @@ export class Term {
   }
 }
 
+/** The term that `lead` and `campaign` provide: a {@link Term} with the members that a fake of that type may omit. */
+export interface FullTerm extends Term {
+  /** Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. */
+  readonly lostSignal: AbortSignal;
+  /** Waits while the leadership is at risk. See {@link Grant.whenHeld}. */
+  readonly whenHeld: (options?: CallOptions) => Promise<void>;
+  /** Resigns at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
 /** The leader of an election: its proclaimed value and the ID of its candidacy. */
 export interface Leader {
   readonly value: Uint8Array;
   readonly attempt: string;
 }
 
-/** An item of {@link Election.observe}: the leader with its fencing token as `term`, or null if there is no leader. */
+/** The state of an election: the leader with its fencing token as `term`, or null if there is no leader. */
 export type Observation = { readonly leader: Leader; readonly term: number } | null;
 
-/** Elects one leader at a time among the candidates that use the same name. */
+/** The result of `client.election`: an {@link Election} with the methods that a fake of that type does not need. */
+export interface FullElection extends Election {
+  /**
+   * Waits until this candidate leads, even through an outage, and returns its term. The term lasts until `resign`, its
+   * disposal, `client.close` or its loss. Unlike `lead`, this method does not campaign again after a loss.
+   *
+   * Rejects with GRANT_OWNED if this object already campaigns or leads, and otherwise as {@link Mutex.acquire} does.
+   *
+   * @example
+   * ```ts
+   * await using term = await client.election('indexer').campaign({ value: 'host-1' });
+   * while (!term.signal.aborted) await indexNextBatch(term.token);
+   * ```
+   */
+  campaign(options?: CampaignOptions): Promise<FullTerm>;
+  /**
+   * Reads the current leader linearizably, or null if there is none. The client's default timeout applies.
+   *
+   * @example
+   * const current = await client.election('indexer').leader();
+   * if (current !== null) console.log(Buffer.from(current.leader.value).toString(), current.term);
+   */
+  leader(options?: CallOptions): Promise<Observation>;
+}
+
+/** Elects one leader at a time among the candidates that use the same name. See also {@link FullElection}. */
 export class Election {
   static {
-    describeTimeouts(this, 'election', { lead: 1 });
+    describeTimeouts(this, 'election', { lead: 1, campaign: 0 });
+    describeTimeouts(this, 'election', { leader: 0 }, (self) => self.#deps.timeoutMs);
   }
 
   readonly #deps: GrantDeps;
   readonly #name: Buffer;
   readonly #openStream: () => ObserveStream;
+  readonly #read: (options: CallOptions) => Promise<Observed>;
   /** A `lead` callback still running `stopTimeout` ms after leadership was lost. `lead` rejects until it settles. */
   #overrun: Promise<unknown> | undefined;
+  /** Whether a call of `lead` or `campaign` is pending. */
   #isLeading = false;
+  /** The result of the last `campaign`. */
+  #won: Term | undefined;
 
   /** @internal */
-  constructor(deps: GrantDeps, name: Buffer, openStream: () => ObserveStream) {
+  constructor(
+    deps: GrantDeps,
+    name: Buffer,
+    openStream: () => ObserveStream,
+    read: (options: CallOptions) => Promise<Observed>,
+  ) {
     this.#deps = deps;
     this.#name = name;
     this.#openStream = openStream;
+    this.#read = read;
   }
 
   /**
    * Campaigns, runs `body` as the leader, then resigns and returns the result of `body`. If the term is lost, campaigns
    * again and reruns `body`, once the previous run has settled. With `outageGrace`, it also does so if `body` fails
-   * because the cluster is unreachable.
+   * because the cluster is unreachable. For work that outlives a callback, use {@link FullElection.campaign}.
    *
    * Rejects with the error that `body` throws while it leads, with TERM_OVERRUN if `body` outlives a lost term by
-   * `stopTimeout`, with GRANT_OWNED if this object is already in `lead`, or with CANCELED or CLOSED.
+   * `stopTimeout`, with GRANT_OWNED if this object already campaigns or leads, or with CANCELED or CLOSED.
    *
    * @example
    * ```ts
@@ -196,13 +252,8 @@ export class Election {
    * });
    * ```
    */
-  async lead<Result>(body: (term: Term) => Promise<Result> | Result, options: LeadOptions = {}): Promise<Result> {
-    if (this.#isLeading || this.#overrun !== undefined) {
-      throw new QuorateError('GRANT_OWNED', {
-        detail:
-          'this Election object is already campaigning or leading, or the callback of its last term is still running',
-      });
-    }
+  async lead<Result>(body: (term: FullTerm) => Promise<Result> | Result, options: LeadOptions = {}): Promise<Result> {
+    this.#assertIdle();
     checkFunction('the callback of election.lead', body);
     checkStopTimeout(options.stopTimeout);
     warnIfSeconds(this.#deps.logger, 'election.lead', 'stopTimeout', options.stopTimeout);
@@ -226,13 +277,52 @@ export class Election {
     }
   }
 
+  /** @internal @hidden Published by `FullElection`. */
+  async campaign(options: CampaignOptions = {}): Promise<FullTerm> {
+    this.#assertIdle();
+    if (typeof options !== 'object' || options === null || ArrayBuffer.isView(options))
+      throw invalid('election.campaign takes options such as { value }, and only lead takes a callback', options);
+    checkOptions(this.#deps, 'election.campaign', options, { ...ACQUIRE_OPTIONS, value: true }, rejectAll);
+    const { value, ...others } = options;
+    this.#isLeading = true;
+    try {
+      this.#won = new Term(await acquireGrant(this.#deps, this.#specOf(value), others), { hasCallback: false });
+      return this.#won;
+    } finally {
+      this.#isLeading = false;
+    }
+  }
+
+  /** @internal @hidden Published by `FullElection`. */
+  async leader(options: CallOptions = {}): Promise<Observation> {
+    if (typeof options !== 'object' || options === null)
+      throw invalid('the options of election.leader must be an object', options);
+    checkOptions(this.#deps, 'election.leader', options, CALL_OPTIONS, rejectAll);
+    const { holders } = await this.#read({ signal: options.signal, timeout: options.timeout });
+    return toObservation(holders[0]);
+  }
+
+  #assertIdle(): void {
+    const state = this.#won?.state;
+    if (this.#isLeading || this.#overrun !== undefined || state === 'held' || state === 'jeopardy') {
+      throw new QuorateError('GRANT_OWNED', {
+        detail:
+          'this Election object is already campaigning or leading, or the callback of its last term is still running',
+      });
+    }
+  }
+
+  #specOf(value: Bytes = ''): GrantSpec {
+    return { target: 'election', names: [this.#name], mode: 'exclusive', value: valueFrom(value) };
+  }
+
   async #term<Result>(body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
     const { tasks, timeoutMs } = this.#deps;
     tasks.assertOpen();
     return startWhenHeld<Outcome<Result>, Grant>(this.#deps, options, {
       acquire: (own) => this.#campaign(own),
       start: async (grant) => {
-        const term = new Term(grant);
+        const term = new Term(grant, { hasCallback: true });
         if (!tasks.stopSignal.aborted) return tasks.run(term, () => this.#work(grant, term, body, options));
         // A closing client begins no term, even for a running callback.
         await grant.leave(timeoutMs).catch(() => undefined);
@@ -247,8 +337,10 @@ export class Election {
       signal,
       stopTimeout: forceResign ? stopTimeout : Infinity,
     });
+    const leftovers = new LeftoverWork(this.#deps.logger, grant);
     // `close` can find the callback that awaits it only while each of these promises has one handler.
-    const work = (async () => body(term))()
+    const work = leftovers
+      .run(() => body(term))
       .finally(cleanUp)
       .catch((error: unknown) => {
         if (grant.signal.aborted || term.isStopped)
@@ -259,14 +351,18 @@ export class Election {
       const result = await this.#settled(work, grant, options);
       const loss = await grant.finish(this.#deps.timeoutMs);
       // A callback that was stopped by `close` may have returned early, so its result does not count.
-      return term.isStopped || loss !== undefined ? { kind: 'lost' } : { kind: 'done', result };
+      if (term.isStopped || loss !== undefined) return { kind: 'lost' };
+      leftovers.report([term.signal, term.stopSignal, term.lostSignal]);
+      return { kind: 'done', result };
     } catch (error) {
       // An error after the loss of the term was most likely caused by that loss, so campaign again.
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
         return { kind: 'lost' };
       }
       const isOutage =
-        grant.heldOn.outage !== undefined && options.signal?.aborted !== true && isUnreachable(this.#deps, error);
+        grant.heldOn.outage !== undefined &&
+        options.signal?.aborted !== true &&
+        isUnreachable(this.#deps, grant.heldOn, error);
       if (isOutage) this.#deps.logger.warn(`the leader of ${grant.label} campaigns again: ${messageOf(error)}`);
       await grant.leave(this.#deps.timeoutMs).catch(() => undefined);
       if (isOutage) return { kind: 'lost' };
@@ -275,13 +371,8 @@ export class Election {
     }
   }
 
-  #campaign({
-    value = '',
-    stopTimeout: _stopTimeout,
-    forceResign: _forceResign,
-    ...options
-  }: LeadOptions): Promise<Grant> {
-    const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: valueFrom(value) } as const;
+  #campaign({ value, stopTimeout: _stopTimeout, forceResign: _forceResign, ...options }: LeadOptions): Promise<Grant> {
+    const spec = this.#specOf(value);
     // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
     const retryIf = ({ code }: QuorateError): boolean => code === 'TOO_MANY_WAITING';
     return retryLoop(this.#deps, { signal: options.signal, retryIf }, () => acquireGrant(this.#deps, spec, options));
@@ -346,7 +437,7 @@ async function* observations(
       const text = holder === undefined ? '' : `${holder.token} ${Buffer.from(holder.value).toString('latin1')}`;
       if (text === previous) continue;
       previous = text;
-      yield holder === undefined ? null : { leader: toLeader(holder), term: holder.token };
+      yield toObservation(holder);
     }
     await onClosed();
   } finally {
@@ -354,8 +445,10 @@ async function* observations(
   }
 }
 
-function toLeader({ value, attempt }: Leader): Leader {
-  return withJson({ value, attempt }, () => ({ value: printedBytes(value), attempt }));
+function toObservation(holder: Holder | undefined): Observation {
+  if (holder === undefined) return null;
+  const { value, attempt, token } = holder;
+  return { leader: withJson({ value, attempt }, () => ({ value: printedBytes(value), attempt })), term: token };
 }
 
 function valueFrom(value: Bytes): Buffer {

@@ -130,8 +130,7 @@ export class Worker {
 
   /** Whether a callback's `error` is due to an outage of this worker's client, and not to that of another client. */
   isOutage(error: unknown): boolean {
-    const { deps, lease } = this;
-    return (lease.isInGrace || deps.state() !== 'connected') && isUnreachable(deps, error);
+    return isUnreachable(this.deps, this.lease, error);
   }
 
   end(reason: unknown): void {

@@ -50,6 +50,82 @@ const NEWER_MEMBERS = `
   export const wait = (owner: Grant | Lease | Term): Promise<void> => owner.whenHeld({ timeout: 1_000 });
   export const fake = (older: Omit<Term, 'whenHeld'>): Term => older;`;
 
+/** Fakes and calls that compile with 0.6.0. */
+const ELECTION_FAKES = `
+  import type { Client, Election, LeadOptions, Term } from 'quorate';
+  import { type Mock, type Mocked, vi } from 'vitest';
+  declare const client: Client;
+  declare const observe: Election['observe'];
+  declare const older: Omit<Term, 'lostSignal' | 'whenHeld' | symbol>;
+  declare const overrides: Partial<Term>;
+  declare const mapped: { [Name in keyof Election]: Mock };
+  declare const mocked: Mocked<Election>;
+  declare const mockedClient: Mocked<Client>;
+  declare const rest: Omit<Client, 'election'>;
+  const term: Term = { ...older, lostSignal: undefined, ...overrides };
+  const literal: Election = { lead: async (body, options) => body(options?.ttl ? term : older), observe };
+  const record: Record<keyof Election, Mock> = { lead: vi.fn(), observe: vi.fn() };
+  class FakeElection implements Election {
+    private leader = true;
+    observe = observe;
+    async lead<R>(body: (term: Term) => R | Promise<R>, _options?: LeadOptions): Promise<R> { return body(term); }
+  }
+  class FakeClient implements Pick<Client, 'election'> {
+    election(_name: string): FakeElection { return new FakeElection(); }
+  }
+  export const clients: Pick<Client, 'election'>[] = [
+    new FakeClient(),
+    { election: (name) => (name.length > 0 ? literal : record) },
+    { election: () => ({ lead: async (body) => body(term), observe }) },
+    { election: () => mapped },
+    { election: vi.fn(() => mocked) },
+    { election: vi.fn((name) => (name.length > 0 ? literal : mocked)) },
+    { election: vi.fn<Client['election']>().mockReturnValue(literal) },
+    { election: () => ({ lead: vi.fn(async (body) => body(term)), observe }) },
+  ];
+  export const whole: Client[] = [{ ...rest, election: () => literal }, mockedClient];
+  export const cast = { election: (_name: string) => literal } as Client;
+  export const partialCast = { election: (_name: string) => ({ observe }) } as Client;
+  export const leadCast = { lead: (body: (term: Term) => unknown) => body(term) } as Election;
+  export const returned: ReturnType<Client['election']> = new FakeElection();
+  export const argument: Parameters<Parameters<Election['lead']>[0]>[0] = term;
+  vi.spyOn(client, 'election').mockReturnValue(new FakeElection());
+  mockedClient.election.mockImplementation(() => literal);
+  mocked.lead.mockImplementation(async (body) => body(term));
+  let inferred = client.election('e');
+  vi.spyOn(inferred, 'lead').mockImplementation(async (body) => body(term));
+  inferred.lead = async (body) => body(term);
+  inferred = literal;
+  inferred = vi.mocked(inferred);
+  inferred = { lead: async (body) => body(term), observe };
+  export const wrapper: Election = { lead: (body, options) => inferred.lead(body, options), observe };
+  export const bound: Election = { lead: inferred.lead.bind(inferred), observe };
+  export const token: number = await inferred.lead<number>((own: Term) => own.token);
+  await inferred.lead((own) => own.lostSignal?.addEventListener('abort', (event) => event.type));`;
+const ELECTION_CALLS = `
+  import type { Client, Election, FullElection, FullTerm, Observation } from 'quorate';
+  import { vi } from 'vitest';
+  declare const client: Client;
+  declare const older: Election;
+  const election = client.election('e');
+  await using term = await election.campaign({ value: 'a', ttl: 3_000 });
+  client.txn().require(term);
+  export const current: Observation = await election.leader({ timeout: 1_000 });
+  export const isLost: boolean = await older.lead((own) => own.lostSignal.aborted);
+  await election.lead((own: FullTerm) => own.whenHeld({ signal: term.lostSignal }));
+  export const fake: FullElection = { lead: vi.fn(), observe: vi.fn(), campaign: async () => term, leader: async () => null };
+  vi.spyOn(election, 'leader').mockResolvedValue(null);
+  export const read = (picked: Pick<FullElection, 'leader'>) => picked.leader!();
+  await read(election);
+  // @ts-expect-error
+  await election.campaign({ forceResign: true });
+  // @ts-expect-error
+  (await election.leader()).term;
+  // @ts-expect-error
+  await term.whenHeld(1_000);
+  // @ts-expect-error
+  await election.lead((own) => own.lostSignal.abort());`;
+
 /** Declarations, in which the newer version adds the text between « and », and the expected findings. */
 const SAMPLES: readonly (readonly [string, ...string[]])[] = [
   ['interface A { a: 1; «b: 1» }', 'A.b: new required field'],
@@ -124,6 +200,8 @@ beforeAll(() => {
     write('current/older.ts', PROGRAM_OF_0_2),
     write('current/wrappers.ts', WRAPPERS),
     write('current/members.ts', NEWER_MEMBERS),
+    ...[releases.at(-1), 'current'].map((version) => write(`${version}/election-fakes.ts`, ELECTION_FAKES)),
+    write('current/election-calls.ts', ELECTION_CALLS),
     ...SAMPLES.flatMap(([text], index) => [
       write(`before${index}.d.ts`, `export ${text.replaceAll(/«.*?»/g, '')}`),
       write(`after${index}.d.ts`, `export ${text.replaceAll(/[«»]/g, '')}`),
@@ -166,6 +244,17 @@ it('a wrapper of connect compiles with and without support for password files', 
 
 it('a call of whenHeld compiles, and so does a fake without that method', () => {
   expect(errorsOf('current/members.ts')).toEqual([]);
+});
+
+it.each([releases.at(-1), 'current'])(
+  'fakes of elections, terms and clients compile with the types of %s',
+  (version) => {
+    expect(errorsOf(`${version}/election-fakes.ts`)).toEqual([]);
+  },
+);
+
+it('campaign, leader and the members of their terms have exact types', () => {
+  expect(errorsOf('current/election-calls.ts')).toEqual([]);
 });
 
 describe('TypeChanges', () => {

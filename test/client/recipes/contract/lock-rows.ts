@@ -85,6 +85,12 @@ export const lockRows = {
     create: (client, name, extra) => callUntyped(client, 'election', name, extra),
     calls: {
       'election.lead': (client) => (options) => client.election('x').lead(noop, options),
+      'election.campaign': (client) => (options) =>
+        client
+          .election('x')
+          .campaign(options)
+          .then((term) => term.resign()),
+      'election.leader': (client) => (options) => client.election('x').leader(options),
       'term.proclaim': async (client) => {
         const term = await becomeLeader(client);
         return (options) => term.proclaim('value', options);

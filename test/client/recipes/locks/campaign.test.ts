@@ -62,7 +62,12 @@ class Setup {
       tasks: new RunningTasks(),
       requests: new Requests(undefined),
     };
-    this.election = new Election(deps, name, () => undefined as unknown as ObserveStream);
+    this.election = new Election(
+      deps,
+      name,
+      () => undefined as unknown as ObserveStream,
+      () => new Promise(() => undefined),
+    );
   }
 
   #answer<Answer>({ kind }: Request<unknown>): Promise<Answer> {

@@ -98,6 +98,14 @@ const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<
     tryRun: alone((client, name) => lockOf(client.semaphore(name, { permits: 2 }).tryRun((lock) => lock))),
   },
   election: {
+    async campaign({ client, name, begin }) {
+      await begin;
+      return (await client.election(name).campaign()).token;
+    },
+    async leader({ client, name, begin }) {
+      await begin;
+      return (await client.election(name).leader({ timeout: Infinity })) === null;
+    },
     async lead({ client, name, begin, outageOver }) {
       await begin;
       let isOver = false;
