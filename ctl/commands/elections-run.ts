@@ -1,6 +1,5 @@
 /** `elections run`: runs a command during one term as the leader of an election. */
-import { once } from 'node:events';
-import type { Client, Term } from '@quorate/client';
+import type { Client } from '@quorate/client';
 import { ignore, toFailure } from '../core/failure.js';
 import { isInUse, readGrantPage } from '../inspect/grants.js';
 import type { Command } from './command.js';
@@ -10,7 +9,10 @@ export const run: Command = (call) => {
   const [name = ''] = call.args;
   const value = call.opts.text('value') ?? '';
   const fullName = Buffer.from(`${call.opts.text('namespace') ?? ''}election/${name}`);
-  const acquire = (client: Client, options: HoldOptions): Promise<Holding> => campaign(client, name, value, options);
+  const acquire = async (client: Client, options: HoldOptions): Promise<Holding> => {
+    const term = await client.election(name).campaign({ ...options, value });
+    return { grant: term, release: (limits) => term.resign(limits) };
+  };
   /** Resolves with undefined if the user may not read the election. */
   const isTaken = async ({ admin }: Client): Promise<boolean | undefined> =>
     (await readGrantPage(admin, { name: fullName }).catch(ignore('PERMISSION_DENIED')))?.queues.some(isInUse);
@@ -28,20 +30,3 @@ export const run: Command = (call) => {
     },
   });
 };
-
-/** Resolves with the first term, and keeps `lead` from campaigning for another. */
-function campaign(client: Client, name: string, value: string, options: HoldOptions): Promise<Holding> {
-  const over = new AbortController();
-  const signal = AbortSignal.any([options.signal, over.signal]);
-  return new Promise((resolve, reject) => {
-    const hold = async (term: Term): Promise<void> => {
-      resolve({ grant: term, release: (limits) => term.resign(limits) });
-      await once(term.signal, 'abort');
-      over.abort();
-    };
-    client
-      .election(name)
-      .lead(hold, { ...options, value, signal })
-      .catch(reject);
-  });
-}
