@@ -339,7 +339,7 @@ export class Election {
       signal,
       stopTimeout: forceResign ? stopTimeout : Infinity,
     });
-    const leftovers = new LeftoverWork(this.#deps.logger, grant);
+    const leftovers = new LeftoverWork(this.#deps.logger, grant, [term.signal, term.stopSignal, term.lostSignal]);
     // `close` can find the callback that awaits it only while each of these promises has one handler.
     const work = leftovers
       .run(() => body(term))
@@ -354,7 +354,7 @@ export class Election {
       const loss = await grant.finish(this.#deps.timeoutMs);
       // A callback that was stopped by `close` may have returned early, so its result does not count.
       if (term.isStopped || loss !== undefined) return { kind: 'lost' };
-      leftovers.report([term.signal, term.stopSignal, term.lostSignal]);
+      leftovers.report();
       return { kind: 'done', result };
     } catch (error) {
       // An error after the loss of the term was most likely caused by that loss, so campaign again.

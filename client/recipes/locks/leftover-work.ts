@@ -1,6 +1,6 @@
 /**
  * Warns of work that outlives the callback of `lead`. The term has then ended, but none of its signals aborts. A remaining
- * abort listener is no evidence of such work, because `fetch` and `Promise.race` leave listeners in correct callbacks.
+ * abort listener alone is no evidence of such work, because `fetch` and `Promise.race` leave listeners in correct callbacks.
  */
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import type { Grant } from './grant.js';
@@ -8,35 +8,46 @@ import type { Grant } from './grant.js';
 export class LeftoverWork {
   readonly #logger: Logger;
   readonly #grant: Grant;
+  readonly #signals: readonly AbortSignal[];
   #hasLeftTimer = false;
   #hasResigned = false;
 
-  constructor(logger: Logger, grant: Grant) {
+  constructor(logger: Logger, grant: Grant, signals: readonly AbortSignal[]) {
     this.#logger = logger;
     this.#grant = grant;
+    this.#signals = signals;
   }
 
-  /** Runs the callback. If it never awaits, no other code runs meanwhile, so any additional timer is the callback's. */
+  /**
+   * Runs the callback. It has left a timer if the process has gained one, and the callback has either never awaited, or
+   * has added an abort listener after its last `await`.
+   */
   async run<Result>(callback: () => Promise<Result> | Result): Promise<Result> {
     let hasNewTimer = false;
-    // The `await` below takes one microtask if the callback never awaits, and this reset takes two.
-    void Promise.resolve()
-      .then()
-      .then(() => (hasNewTimer = false));
+    let hasNewListener = false;
+    for (const signal of this.#signals) {
+      const value: AbortSignal['addEventListener'] = (...args: Parameters<EventTarget['addEventListener']>) => {
+        afterReturn(() => (hasNewListener = false));
+        hasNewListener = true;
+        (Object.getPrototypeOf(signal) as EventTarget).addEventListener.apply(signal, args);
+      };
+      Reflect.defineProperty(signal, 'addEventListener', { value, configurable: true, writable: true });
+    }
+    afterReturn(() => (hasNewTimer = false));
     const timers = countTimers();
     const pending = callback();
     hasNewTimer = countTimers() > timers;
     const result = await pending;
-    this.#hasLeftTimer = hasNewTimer;
+    this.#hasLeftTimer = hasNewTimer || (hasNewListener && countTimers() > timers);
     this.#hasResigned = this.#grant.state === 'released';
     return result;
   }
 
-  /** Warns of a timer now, and of any later check of the term's `signals`. Call it after the release. */
-  report(signals: readonly AbortSignal[]): void {
+  /** Warns of a timer now, and of any later check of the term's signals. Call it after the release. */
+  report(): void {
     if (this.#hasResigned || this.#grant.stopSignal.aborted) return;
     if (this.#hasLeftTimer) return this.#warn('a timer that it started is still running');
-    for (const signal of signals) {
+    for (const signal of this.#signals) {
       const get = (): boolean => {
         Reflect.deleteProperty(signal, 'aborted');
         this.#warn('a signal of the term is still in use');
@@ -54,6 +65,11 @@ export class LeftoverWork {
         'and another instance may lead. Return only after term.stopSignal aborts, or use election.campaign()',
     );
   }
+}
+
+/** Calls `action` after two microtasks. A callback that returns without another `await` is seen to end after one. */
+function afterReturn(action: () => void): void {
+  void Promise.resolve().then().then(action);
 }
 
 /** Counts the timers that keep the process alive. Returns 0 in a runtime that does not list them. */

@@ -147,6 +147,12 @@ describe('election.lead', () => {
   const wrong: Callbacks = {
     'starts a timer': () => void startTimer(),
     'is async and starts a timer': async () => void startTimer(),
+    'awaits, and starts a timer that a signal should stop': async ({ signal }, client) => {
+      await client.kv.get('k');
+      // Several timers, because a timer of the test runner can end during the wait.
+      for (const timer of Array.from({ length: 5 }, startTimer))
+        signal.addEventListener('abort', () => clearInterval(timer));
+    },
     'awaits, and leaves work that checks a signal': async ({ stopSignal }, client) => {
       await client.kv.get('k');
       client.clock.setTimer(() => void stopSignal.aborted, 1_000);
