@@ -18,7 +18,7 @@ import { Election } from './recipes/locks/election.js';
 import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
 import { CrowdLimits } from './recipes/locks/crowd-limits.js';
 import { Latch } from './recipes/locks/latch.js';
-import { Mirror, type MirrorOptions } from './recipes/data/mirror.js';
+import { Mirror, MIRROR_OPTIONS, type MirrorOptions } from './recipes/data/mirror.js';
 import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/once.js';
 import { OnceResults } from './recipes/data/once-results.js';
 import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/data/rate-limiter.js';
@@ -55,12 +55,13 @@ import { TxnReleases } from './api/txn-releases.js';
 import type { StandardSchema } from './api/standard-schema.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
+import { withDefaultSchema } from './api/typed-values.js';
 import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchOptions, type WatchDeps } from './api/watch.js';
 import { invalidArgument } from './core/quorate-error.js';
 import { shareAcrossCopies } from './core/shared-class.js';
 import { Feed, type FeedOptions } from './recipes/feed/feed.js';
 import { Partitions, type PartitionsOptions } from './recipes/partitions/partitions.js';
-import { Queue, type QueueOptions } from './recipes/queue/queue.js';
+import { Queue, QUEUE_OPTIONS, type QueueOptions } from './recipes/queue/queue.js';
 import { Registry } from './recipes/registry/registry.js';
 import type { WorkDeps } from './recipes/runtime/worker.js';
 
@@ -340,9 +341,12 @@ export class Client implements AsyncDisposable {
     return transact(this.#recipeDeps, run, options);
   }
 
-  /** Loads the keys under `prefix` into a local map that follows the cluster. Rejects with MIRROR_TOO_LARGE. */
-  async mirror<Value>(prefix: string, options: MirrorOptions<Value>): Promise<Mirror<Value>> {
-    return new Mirror(this.#recipeDeps, prefix, options).start(options);
+  /**
+   * Loads the keys under `prefix` into a local map that follows the cluster. Without the schema `options.value`, it
+   * accepts any JSON value. Rejects with MIRROR_TOO_LARGE.
+   */
+  async mirror<Value>(prefix: string, options: Partial<MirrorOptions<Value>> = {}): Promise<Mirror<Value>> {
+    return new Mirror<Value>(this.#recipeDeps, prefix, withDefaultSchema(options, MIRROR_OPTIONS)).start(options);
   }
 
   /** Loads the value of `key` and keeps it up to date. An invalid value never replaces the last valid one. */
@@ -371,9 +375,9 @@ export class Client implements AsyncDisposable {
     return new Partitions(this.#recipeDeps, name, options);
   }
 
-  /** Returns a work queue whose jobs are validated against the schema `options.value`. Throws UNSUPPORTED on etcd. */
-  queue<Input, Output>(name: string, options: QueueOptions<Input, Output>): Queue<Input, Output> {
-    return new Queue(this.#recipeDeps, name, options);
+  /** Returns a work queue whose jobs match the schema `options.value`, or else are plain JSON. Throws UNSUPPORTED on etcd. */
+  queue<Input, Output = Input>(name: string, options: Partial<QueueOptions<Input, Output>> = {}): Queue<Input, Output> {
+    return new Queue<Input, Output>(this.#recipeDeps, name, withDefaultSchema(options, QUEUE_OPTIONS));
   }
 
   /** Returns a change feed: the changes under a prefix, with a cursor that outlives its consumers. */
@@ -389,14 +393,15 @@ export class Client implements AsyncDisposable {
     return this.#openWatch(range, options, 'loop');
   }
 
-  /** Returns a typed view of the keys under `prefix`, whose values are validated against the schema `options.value`. */
-  keyspace<Input, Output, Key = string>(
+  /** Returns a typed view of the keys under `prefix`, whose values match the schema `options.value`, or else are plain JSON. */
+  keyspace<Input, Output = Input, Key = string>(
     prefix: string,
-    options: KeyspaceOptions<Input, Output, Key>,
+    options: Partial<KeyspaceOptions<Input, Output, Key>> = {},
   ): Keyspace<Input, Output, Key> {
-    checkOptions(this.#deps, 'client.keyspace', options, { value: true, key: true, codec: true });
+    const known = { value: true, key: true, codec: true } as const;
+    checkOptions(this.#deps, 'client.keyspace', options, known);
     checkStringName(this.#deps, 'the prefix of a keyspace', prefix);
-    return new Keyspace(this.kv, this.#watchLoop, prefix, options, this.#deps);
+    return new Keyspace<Input, Output, Key>(this.kv, this.#watchLoop, prefix, withDefaultSchema(options, known), this.#deps);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
@@ -425,7 +430,7 @@ export class Client implements AsyncDisposable {
    * has returned. If the async stack trace does not show the `await`, `close` first waits for its `timeout`.
    */
   close(options: { readonly timeout?: number } = {}): Promise<void> {
-    const timeoutMs = closeTimeoutOf(this.#deps.logger, options);
+    const timeoutMs = closeTimeoutOf(this.#deps.logger, options ?? {});
     return this.#closing.begin(() => this.#close(timeoutMs));
   }
 

@@ -21,7 +21,7 @@ import {
 } from './api/connect-options.js';
 import { leaseWarning } from './api/lease-event.js';
 import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '#common/client-name.js';
-import { Requests } from './api/requests.js';
+import { checkBytesOfAnyRealm, Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
 import {
   connectionChannel,
@@ -44,6 +44,8 @@ import { UnaryCaller } from './calls/unary-caller.js';
 import { streamRange } from './calls/stream/range-stream.js';
 import { WatchStream, type WatchStreamOptions } from './calls/stream/watch-stream.js';
 import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.js';
+import { describeWrongPort } from './calls/wrong-port.js';
+import { isRecord, wrongType } from './core/argument-types.js';
 import { warnIfSeconds } from './core/durations.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
@@ -51,7 +53,7 @@ import type { Revision } from './core/ids.js';
 import { LoadControl } from './core/load-control.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { checkOptions, findUnknownOptions, rejectUnshared, type OptionPolicy } from './core/option-names.js';
+import { checkOptions, findUnknownOptions, type OptionPolicy, rejectAll, rejectUnshared } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
@@ -70,6 +72,8 @@ import { WorkerKeeper } from './calls/renewer/worker-keeper.js';
 
 const TIMEOUT_MS = 5_000;
 const NAME_WORDS = 2;
+/** The default of the options, which shows that a call has no second argument. */
+const OMITTED = {};
 /** Placeholder address of an in-process member. */
 const IN_PROCESS = 'in-process:1';
 
@@ -83,12 +87,27 @@ export interface InProcessServer {
   readonly done?: Promise<unknown>;
 }
 
+type Target = string | readonly string[] | InProcessServer;
+/** Options as the only argument. They are a subtype of `Target`, so that wrappers that take only a `Target` compile. */
+type OptionsFirst<Options> = InProcessServer & WithPasswordFile<Options> & { readonly endpoints?: Target | undefined };
+
+function isOptions(target: unknown): target is OptionsFirst<object> {
+  return isRecord(target) && !['inProcess', 'door'].some((name) => name in (target as object));
+}
+
+/** Rejects unknown options: with a misspelled `endpoints`, the client would use the cluster in the environment. */
+function splitTarget(method: string, given: OptionsFirst<object>, known: Record<string, true>): [Target | undefined, object] {
+  findUnknownOptions(method, given, { endpoints: true, ...known }, rejectAll);
+  const { endpoints, ...options } = given;
+  return [endpoints, options];
+}
+
 /**
  * Connects to a Quorate or etcd cluster, and resolves when a member has responded.
  *
  * @param target Endpoints such as `a:2379,b:2379`, `https://a:2379` or `unix:///run/quorate.sock`, an array of them, or
  * an in-process member. If omitted, the endpoints, TLS files and login come from `QUORATE_ENDPOINTS` and related variables, or else from
- * etcdctl's.
+ * etcdctl's. The options can also be the only argument, as in `connect({ name })` or `connect({ endpoints, name })`.
  * @throws UNAVAILABLE, with the error of each endpoint, if no member responds within `connectTimeout`; INVALID_ARGUMENT
  * for an invalid target or option; AUTHENTICATION_FAILED for a wrong login; CANCELED if `signal` is aborted;
  * MULTIPLE_CLUSTERS if the endpoints belong to more than one running cluster.
@@ -98,9 +117,11 @@ export interface InProcessServer {
  * await client.close();
  */
 export async function connect(
-  target?: string | readonly string[] | InProcessServer,
-  options: WithPasswordFile<ConnectOptions> = {},
+  target?: Target | OptionsFirst<ConnectOptions>,
+  options: WithPasswordFile<ConnectOptions> = OMITTED,
 ): Promise<Client> {
+  if (options === OMITTED && isOptions(target)) return connect(...splitTarget('connect', target, CONNECT_OPTIONS));
+  if (options === null) throw wrongType('the options of connect must be an object', options);
   if (target === undefined) {
     const { endpoints, ...settings } = readEnvironment(options);
     return connect(endpoints, { ...settings, ...options });
@@ -192,9 +213,11 @@ export async function connectOnce<Result>(
  * admin.close();
  */
 export function createAdmin(
-  target?: string | readonly string[] | InProcessServer,
-  options: WithPasswordFile<AdminOptions> = {},
+  target?: Target | OptionsFirst<AdminOptions>,
+  options: WithPasswordFile<AdminOptions> = OMITTED,
 ): AdminClient {
+  if (options === OMITTED && isOptions(target)) return createAdmin(...splitTarget('createAdmin', target, ADMIN_OPTIONS));
+  options ??= {};
   // The options that this tolerates are reported with those of `connect`.
   findUnknownOptions('createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
   if (target === undefined) {
@@ -294,6 +317,7 @@ function createDeps(
   });
   const { connections, rotation, authenticator } = connectivity;
   const tokenMonitor = new TokenMonitor(logger);
+  if (options.namespace !== undefined && options.namespace?.length !== 0) checkBytesOfAnyRealm('namespace', options.namespace);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusEmitter();
   const closing = new AbortController();
@@ -388,7 +412,7 @@ async function openCaller(
   deps.connections.expectHeartbeats(false);
   const caller = new UnaryCaller(deps);
   try {
-    await requireEtcd(caller, deps.requests, { signal, timeout: leftMs });
+    await requireEtcd(caller, deps, { signal, timeout: leftMs });
   } catch (error) {
     await caller.close(0);
     throw error;
@@ -397,13 +421,15 @@ async function openCaller(
 }
 
 /** Checks for etcd's Range RPC, because an unrelated gRPC server lacks Quorate's session API just as etcd does. */
-async function requireEtcd(caller: Caller, requests: Requests, options: CallOptions): Promise<void> {
+async function requireEtcd(caller: Caller, { requests, connections, rotation }: SharedDeps, options: CallOptions): Promise<void> {
   try {
     await caller.call(requests.get('quorate', 'serializable'), options);
   } catch (error) {
     if (isQuorateError(error, 'CANCELED')) throw error;
     if (!isQuorateError(error, 'UNIMPLEMENTED')) return;
-    const detail = `${error.member}: another service listens there, neither Quorate nor etcd`;
+    const { member = rotation.current } = error;
+    const describing = describeWrongPort(connections.forCall(member), Math.min(options.timeout ?? Infinity, TIMEOUT_MS));
+    const detail = `${member}: ${await orAborted(describing, options.signal)}`;
     throw new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail, cause: error });
   }
 }

@@ -1,4 +1,5 @@
 /** The entry point of `@quorate/client/cron`. */
+import { checkObject, wrongType } from './core/argument-types.js';
 import type { Client } from './client.js';
 import type { ClusterCron as Coordinated } from './recipes/cron/cluster-cron.js';
 import type { CronOptions } from './recipes/cron/spec.js';
@@ -26,5 +27,7 @@ export type ClusterCron = Pick<Coordinated, keyof Coordinated>;
  * ```
  */
 export async function clusterCron(client: Client, options: ClusterCronOptions): Promise<ClusterCron> {
+  if (client?.schedules === undefined) throw wrongType('the first argument of clusterCron must be a client', client);
+  checkObject('clusterCron needs options such as { name, timezone }', options);
   return client.schedules.coordinate(options.name, options);
 }

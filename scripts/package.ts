@@ -19,7 +19,7 @@ import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
 import { entryPoints } from './entry-points.js';
 import { removeStaleOutputs } from './stale-outputs.js';
-import { admitOlderFakes, makeStructural } from './structural-types.js';
+import { admitOlderFakes, keepRequiredOptions, makeStructural } from './structural-types.js';
 
 const root = join(import.meta.dirname, '..');
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
@@ -91,7 +91,7 @@ async function addFile(source: string, place: string, target: string, isCommonJs
     .replaceAll("'@quorate/proto/", `'${up}/proto/`)
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
   if (source.startsWith(join(root, 'client', sep)) && place.endsWith('.d.ts'))
-    code = admitOlderFakes(makeStructural(code));
+    code = keepRequiredOptions(admitOlderFakes(makeStructural(code)));
   if (isCommonJs && place.endsWith('.js')) {
     for (const name of modulesOnly) code = code.replaceAll(`from '${name}'`, `from '${up}/${name}/index.js'`);
     code = await toCommonJs(code);

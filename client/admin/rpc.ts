@@ -4,6 +4,7 @@ import type { CallerOptions, CallOptions } from '../calls/caller.js';
 import type { ConnectionManager } from '../calls/failover/connection-manager.js';
 import { StreamReader } from '../calls/stream/stream-reader.js';
 import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
+import { checkObject } from '../core/argument-types.js';
 import { parseGivenAddress } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
@@ -304,6 +305,7 @@ function encodeRequest(policy: OptionPolicy, { name, requestType }: RpcMethod, r
   try {
     return requestType.encode(requestType.fromPartial(request as never) as never).finish();
   } catch (cause) {
+    checkObject(`the ${name} request must be an object`, request);
     throw invalidArgument(`a field of the ${name} request has the wrong type: ${messageOf(cause)}`, { cause });
   }
 }

@@ -1,6 +1,7 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
 import { type Login, NO_VERIFICATION } from '#common/connection-settings.js';
 import type { Credentials, FileCredentials } from '../calls/credentials.js';
+import { checkObject, wrongType } from '../core/argument-types.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
@@ -118,15 +119,24 @@ export function checkTypes({
 
 export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undefined {
   if (typeof tls !== 'object') return tls === true ? {} : undefined;
+  checkObject('tls must be true, false or an object', tls);
   for (const name of ['ca', 'cert', 'key'] as const) {
     const pem = tls[name];
     if (pem !== undefined && tls[`${name}File`] !== undefined)
       throw invalidArgument(`tls.${name} and tls.${name}File exclude each other`);
     // Node.js silently accepts a CA that is not PEM, and then rejects every server.
-    if (pem === undefined || Buffer.from(pem as Uint8Array).includes('-----BEGIN')) continue;
+    if (pem === undefined || pemBytes(name, pem).includes('-----BEGIN')) continue;
     throw invalidArgument(`tls.${name} must hold PEM text: the name of a file is tls.${name}File`);
   }
   return tls;
+}
+
+function pemBytes(name: string, pem: Bytes): Buffer {
+  try {
+    return Buffer.from(pem as Uint8Array);
+  } catch {
+    throw wrongType(`tls.${name} must be a string or a Uint8Array`, pem);
+  }
 }
 
 export function proxyOf(proxy: string | undefined): string | undefined {

@@ -1,3 +1,4 @@
+import { checkMethod, wrongType } from '../core/argument-types.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { DEFAULT_POLICY, type OptionPolicy, warnOrThrow } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
@@ -214,6 +215,7 @@ export class Keyspace<Input, Output, Key> {
     change: (current: Entry<Key, Output> | null) => Input | undefined | Promise<Input | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult<Input>> {
+    if (typeof change !== 'function') throw wrongType('keyspace.update needs a function that returns the new value', change);
     let next: Input | undefined;
     const changeBytes = async (current: KeyValue | null): Promise<Bytes | undefined> => {
       next = await change(current === null ? null : await this.#entry(current));
@@ -294,13 +296,16 @@ export class Keyspace<Input, Output, Key> {
     });
   }
 
-  #checkReporting({ invalid }: { readonly invalid?: unknown }): void {
+  #checkReporting(options: { readonly invalid?: unknown }): void {
+    if (options === null) throw wrongType('the options must be an object', options);
+    const { invalid } = options;
     if (invalid === undefined || invalid === 'report') return;
     const error = invalidArgument(`the option invalid must be "report", not ${JSON.stringify(invalid)}`);
     warnOrThrow(this.#policy, 'keyspace invalid', error);
   }
 
   #path(key: Key): string {
+    checkMethod('the option key of a keyspace must be { encode, decode }', this.#keys, 'encode');
     const encoded = this.#keys.encode(key);
     if (typeof encoded !== 'string') {
       const error = invalidArgument(`a key of a keyspace must be encoded as a string, not ${typeof encoded}`);

@@ -1,3 +1,4 @@
+import { checkObject, wrongType } from '../core/argument-types.js';
 import type { Revision } from '../core/ids.js';
 import { describeTimeout, describeTimeouts, runCallback } from '../calls/timeout-errors.js';
 import { checkInteger } from '../core/numbers.js';
@@ -339,6 +340,7 @@ export class Kv {
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
     checkOptions(this.#deps, 'client.kv.update', options, SWAP_OPTIONS);
+    if (typeof change !== 'function') throw wrongType('kv.update needs a function that returns the new value', change);
     const { lease, keepLease = lease === undefined && ttlOf(options) === undefined } = options;
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
     // A key that does not exist, for example because its lease has expired, has no lease to keep.
@@ -421,6 +423,7 @@ function consistencyOf(options: ReadOptions): Consistency {
 
 function toCondition(key: Bytes, expected: Expected): Condition {
   if (expected === 'absent') return cmp(key).absent();
+  checkObject("the expected state must be 'absent', { value } or { modRevision }", expected);
   if ('modRevision' in expected) return cmp(key).modRevision.equals(expected.modRevision);
   return cmp(key).value.equals(expected.value);
 }

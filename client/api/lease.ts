@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { createDeferred, type Deferred } from '#common/deferred.js';
+import { checkObject } from '../core/argument-types.js';
 import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import { describeTimeouts } from '../calls/timeout-errors.js';
 import type { LeaseId, Revision } from '../core/ids.js';
@@ -357,7 +358,9 @@ export class Leases {
    * await client.kv.put('workers/1', 'up', { lease });
    * ```
    */
-  async grant({ ttl, releaseOnDisconnect, outageGrace, ...options }: LeaseGrantOptions): Promise<Lease> {
+  async grant(settings: LeaseGrantOptions): Promise<Lease> {
+    checkObject('client.lease.grant takes options such as { ttl: 10_000 }', settings);
+    const { ttl, releaseOnDisconnect, outageGrace, ...options } = settings;
     checkOptions(this.#deps, 'client.lease.grant', options, {
       ttl: true,
       releaseOnDisconnect: true,

@@ -1,3 +1,4 @@
+import { wrongType } from '../core/argument-types.js';
 import type { ClientState } from '../calls/caller.js';
 
 /**
@@ -10,6 +11,7 @@ import type { ClientState } from '../calls/caller.js';
  * ```
  */
 export function isReady(client: { readonly state: ClientState }): boolean {
+  if (client === undefined || client === null) throw wrongType('isReady takes a client', client);
   const { state } = client;
   return state === 'connected' || state === 'leaderless' || state === 'reconnecting';
 }

@@ -1,6 +1,7 @@
 /** Builds key-value requests: validates the arguments, encodes the message and selects the response decoder. */
+import { wrongType } from '../core/argument-types.js';
 import type { Revision } from '../core/ids.js';
-import { checkInteger } from '../core/numbers.js';
+import { checkInteger, invalid } from '../core/numbers.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { ByteWriter } from '../wire/byte-writer.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -136,6 +137,8 @@ export class Requests {
 function withConsistency(consistency: Consistency, options: RangeFields): RangeFields {
   if (consistency === 'linearizable' || consistency === 'session') return options;
   if (consistency === 'serializable') return { ...options, isSerializable: true };
+  if (Object(consistency) !== consistency)
+ throw invalid("consistency must be 'linearizable', 'session', 'serializable', { revision } or { maxStalenessMs }", consistency);
   if ('revision' in consistency) {
     checkCount('revision', consistency.revision);
     return { ...options, revision: consistency.revision };
@@ -189,9 +192,9 @@ function checkOp(op: TxnOp): void {
 
 function checkRange(range: KeyRange): void {
   if (isSingleKey(range)) return checkKey(range);
-  if (typeof range === 'object' && 'prefix' in range) return checkBytes('prefix', range.prefix);
-  if (typeof range !== 'object' || !('start' in range))
+  if (typeof range !== 'object' || range === null || !('prefix' in range || 'start' in range))
     throw invalidArgument('a range must be a key, { prefix } or { start, end }');
+  if ('prefix' in range) return checkBytes('prefix', range.prefix);
   checkBytes('start', range.start);
   if (range.end === undefined) return;
   checkBytes('end', range.end);
@@ -228,6 +231,7 @@ export function checkBytesOfAnyRealm(name: string, value: unknown): void {
 /** Rejects unknown sort options. The member would use another order, which with a `limit` returns different keys. */
 function checkSort(sort: RangeFields['sort']): void {
   if (sort === undefined) return;
+  if (sort === null) throw wrongType('sort must be { by, order }', sort);
   checkOneOf('sort.by', sort.by, Object.keys(sortTargets));
   checkOneOf('sort.order', sort.order, ['ascending', 'descending']);
 }

@@ -1,3 +1,4 @@
+import { checkMethod, wrongType } from '../core/argument-types.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { describeTimeouts } from '../calls/timeout-errors.js';
 import { checkInteger, invalid } from '../core/numbers.js';
@@ -72,6 +73,7 @@ export type LeaseLike = LeaseId | { readonly id: LeaseId; assertAlive(): void };
 /** Returns the ID of a lease argument. Throws LEASE_LOST or LEASE_AT_RISK if the lease may have expired. */
 function leaseIdOf(lease: LeaseLike | undefined): LeaseId | undefined {
   if (typeof lease !== 'object') return lease;
+  checkMethod('lease must be the result of client.lease.grant, or a lease ID', lease, 'assertAlive');
   assertNotLost({ assertHeld: () => lease.assertAlive() });
   return lease.id;
 }
@@ -211,6 +213,7 @@ export function del(range: KeyRange, options: { readonly prevKv?: boolean } = {}
  * ```
  */
 export function fence(key: Bytes, grant: { readonly token: number }): Op<PutResult> {
+  if (grant === undefined || grant === null) throw wrongType('fence takes a held lock', grant);
   return new Op({ kind: 'fence', key, token: grant.token });
 }
 
@@ -379,8 +382,8 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
       if (op.ttl !== undefined) warnIfSeconds(this.#deps.logger, 'a key', 'ttl', op.ttl);
     }
     for (const grant of required) assertNotLost(grant);
-    const guards = required.length === 0 ? undefined : required.flatMap((grant) => grant.guards);
-    const wired = conditions.map(({ wire }) => wire);
+    const guards = required.length === 0 ? undefined : required.flatMap(guardsOf);
+    const wired = conditions.map(wireOf);
     const answer = await sendTxn(this.#deps, { guards, conditions: wired, success, failure }, options);
     if (answer === undefined) {
       const owners = [...required, ...[...success, ...failure].flatMap(({ releases }) => releases ?? [])];
@@ -399,10 +402,24 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   }
 }
 
+function guardsOf({ guards }: Ownership): readonly Guard[] {
+  if (guards) return guards;
+  throw invalidArgument('require takes the lock, term, cron run, job or partition itself, not a copy or a wrapper');
+}
+
+function wireOf(condition: Condition): WireCondition {
+  if (condition?.wire) return condition.wire;
+  throw wrongType("if() takes conditions such as cmp('key').exists()", condition);
+}
+
+const PROMISE_AS_OP =
+  'then() and else() take no promise. Import put, get and del from this package: a call such as client.kv.put() has ' +
+  'already started, outside the transaction. Only queue.addOp() needs an await';
+
 function checkOps(ops: Ops): void {
   for (const op of ops as readonly unknown[]) {
     if (typeof op === 'object' && op !== null && brand in op) continue;
-    if (op instanceof Promise) throw invalidArgument('then() and else() take no promise: await the operation first');
+    if (op instanceof Promise) throw invalidArgument(PROMISE_AS_OP);
     const detail =
       'then() and else() take only operations such as put() and get(); call commit() to send a transaction';
     throw invalidArgument(detail);

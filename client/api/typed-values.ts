@@ -1,6 +1,8 @@
 /** Converts between stored bytes and values that a schema has validated, for keyspaces and recipes. */
+import { isRecord } from '../core/argument-types.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Bytes } from '../wire/bytes.js';
+import { findLossInJson } from './json-loss.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 
 /** Serializes typed values. */
@@ -15,6 +17,44 @@ export const json: Codec = {
   decode: (bytes) => JSON.parse(new TextDecoder().decode(bytes)),
 };
 
+/** JSON has no text for undefined, so it is stored as an empty value. */
+export const jsonOrUndefined: Codec = {
+  encode: (value) => (value === undefined ? '' : json.encode(value)),
+  decode: (bytes) => (bytes.length === 0 ? undefined : json.decode(bytes)),
+};
+
+/** Rejects the values that a reader would get back with another type, because no schema converts them. */
+const plainJson: Codec = {
+  ...json,
+  encode(value) {
+    const lost = value === undefined ? 'undefined' : findLossInJson(value);
+    if (lost === undefined) return json.encode(value);
+    throw new JsonLoss(`JSON does not preserve the ${lost} in the value: convert it, or pass the option value or codec`);
+  },
+};
+
+class JsonLoss extends Error {}
+
+export function anyValue<Value>(): StandardSchema<Value, Value> {
+  return { '~standard': { version: 1, vendor: 'quorate', validate: (value) => ({ value: value as Value }) } };
+}
+
+/**
+ * Completes options that omit the schema, for plain JSON values. Options that may hold a misplaced or unset schema are
+ * returned unchanged, so that a mistake never turns validation off.
+ */
+export function withDefaultSchema<Options extends { readonly value: unknown; readonly codec?: Codec }>(
+  options: Partial<Options>,
+  known: object,
+): Options {
+  const isOmitted =
+    isRecord(options) &&
+    !('value' in options || '~standard' in options) &&
+    Object.keys(options).every((name) => name in known);
+  return (isOmitted ? { ...options, value: anyValue(), codec: options.codec ?? plainJson } : options) as Options;
+}
+
+const SCHEMA_RULE = 'must be a Standard Schema, as from zod or valibot';
 const UNREADABLE = 'the value to write could not be read back after encoding';
 
 /** `encode` and `decode` reject with INVALID_VALUE. */
@@ -63,7 +103,8 @@ export class TypedValues<Input, Output> {
     try {
       result = await this.#schema['~standard'].validate(value);
     } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `${what}: the schema threw an error`, cause: error });
+      const reason = isSchema(this.#schema) ? 'the schema threw an error' : `the option value ${SCHEMA_RULE}`;
+      throw new QuorateError('INVALID_VALUE', { detail: `${what}: ${reason}`, cause: error });
     }
     if (result.issues === undefined) return result.value;
     const issues: readonly SchemaIssue[] = result.issues;
@@ -74,8 +115,11 @@ export class TypedValues<Input, Output> {
 
 /** Throws INVALID_ARGUMENT unless `schema` implements Standard Schema. Otherwise every value would seem invalid. */
 export function checkSchema(name: string, schema: StandardSchema<unknown, unknown> | undefined): void {
-  if (typeof schema?.['~standard']?.validate === 'function') return;
-  throw invalidArgument(`${name} must be a Standard Schema, as from zod or valibot`);
+  if (!isSchema(schema)) throw invalidArgument(`${name} ${SCHEMA_RULE}`);
+}
+
+function isSchema(schema: StandardSchema<unknown, unknown> | undefined): boolean {
+  return typeof schema?.['~standard']?.validate === 'function';
 }
 
 /** Runs a user's codec, and reports its exception as INVALID_VALUE. */
@@ -83,6 +127,6 @@ export function orInvalid<Result>(detail: string, convert: () => Result): Result
   try {
     return convert();
   } catch (error) {
-    throw new QuorateError('INVALID_VALUE', { detail, cause: error });
+    throw new QuorateError('INVALID_VALUE', { detail: error instanceof JsonLoss ? error.message : detail, cause: error });
   }
 }

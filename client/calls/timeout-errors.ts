@@ -13,7 +13,10 @@ type OptionPositions<Api> = { readonly [Name in keyof Api]?: number };
 /** The errors of the application's callbacks. Their timeout belongs to a call inside the callback. */
 const fromCallbacks = new WeakSet<object>();
 
-/** Makes the listed methods of a class describe their timeouts. `defaultMs` returns the timeout of a call without one. */
+/**
+ * Makes the listed methods of a class describe their timeouts, and accept null for omitted options. `defaultMs` returns
+ * the timeout of a call without one.
+ */
 export function describeTimeouts<Api extends object>(
   { prototype }: { readonly prototype: Api },
   prefix: string,
@@ -23,6 +26,7 @@ export function describeTimeouts<Api extends object>(
   for (const [name, position] of Object.entries(methods) as [string, number][]) {
     const method = Reflect.get(prototype, name) as (...args: unknown[]) => Promise<unknown>;
     function described(this: Api, ...args: unknown[]): Promise<unknown> {
+      if (args[position] === null) args[position] = undefined;
       const { timeout, signal } = (args[position] ?? {}) as CallOptions;
       return method.apply(this, args).catch((error: unknown) => {
         if (error === signal?.reason) throw error;

@@ -1,5 +1,6 @@
 /** Branded types, so that the compiler rejects a plain number or string as a revision or lease ID. */
 import { formatId } from '#common/format.js';
+import { invalid } from './numbers.js';
 
 declare const revisionBrand: unique symbol;
 declare const leaseIdBrand: unique symbol;
@@ -34,5 +35,9 @@ export function leaseIdFrom(id: bigint): LeaseId {
 
 /** Returns the lease ID as the signed 64-bit integer that the gRPC API uses. */
 export function leaseIdNumber(id: LeaseId): bigint {
+  try {
   return BigInt.asIntN(64, BigInt(`0x${id}`));
+} catch {
+ throw invalid('a lease ID must be hexadecimal text such as lease.id', id);
+}
 }

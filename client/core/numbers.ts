@@ -24,6 +24,6 @@ export function deadlineAfter(now: number, timeout: unknown): number {
 
 /** Returns an INVALID_ARGUMENT error that states the broken `rule` and shows the value. */
 export function invalid(rule: string, value: unknown, facts?: ErrorFacts): QuorateError {
-  const shown = typeof value === 'string' ? JSON.stringify(value) : String(value);
+  const shown = typeof value === 'string' ? JSON.stringify(value) : String('toString' in Object(value) ? value : {});
   return invalidArgument(`${rule}, not ${shown}`, facts);
 }

@@ -1,4 +1,5 @@
 /** Detects unknown options at run time, such as typos. TypeScript only catches them in object literals. */
+import { wrongType } from './argument-types.js';
 import { createWarningLogger, type Logger, warnOnce } from '../lib/logger.js';
 import { checkDurations } from './durations.js';
 import { invalidArgument, type QuorateError } from './quorate-error.js';
@@ -83,7 +84,8 @@ export interface UnknownOption {
 
 /**
  * Returns the options in `given` that are not `known`, except undefined values and getters.
- * Throws INVALID_ARGUMENT for one that `isRejected` selects, unless its value is null or a function.
+ * Throws INVALID_ARGUMENT for one that `isRejected` selects, unless its value is null or a function, and for
+ * null in the place of options that the method reads.
  */
 export function findUnknownOptions(
   method: string,
@@ -91,6 +93,7 @@ export function findUnknownOptions(
   known: Known,
   isRejected?: OptionFilter,
 ): readonly UnknownOption[] {
+  if (given === null && Object.keys(known).length > 0) throw wrongType(`the options of ${method} must be an object`, given);
   if (typeof given !== 'object' || given === null) return [];
   const found: UnknownOption[] = [];
   for (const name of Object.keys(given)) {
@@ -132,8 +135,7 @@ export function checkOptions(
   isRejected?: OptionFilter,
 ): void {
   if (typeof given === 'number' || typeof given === 'string') {
-    // The message omits the value, which could be a password.
-    warnOrThrow(policy, method, invalidArgument(`the options of ${method} must be an object, not a ${typeof given}`));
+    warnOrThrow(policy, method, wrongType(`the options of ${method} must be an object`, given));
   }
   warnIfCallback(policy, method, given);
   reportUnknownOptions(policy, findUnknownOptions(method, given, known, isRejected));

@@ -15,7 +15,8 @@ const ignore = (): void => undefined;
  * callback. Unregistering the last callback also removes the listener from the signal.
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
-  if (signal === undefined) return ignore;
+  // `fetch` also accepts null.
+  if (signal === undefined || signal === null) return ignore;
   if (signal.aborted) {
     callback();
     return ignore;

@@ -101,6 +101,15 @@ describe('the error of a failed connect', () => {
     expect(clock.pending.size).toBe(0);
   });
 
+  it('reports the peer port of a member', async () => {
+    const address = await freeAddress();
+    const url = `http://${address}`;
+    const flags = { ...ANY_PORTS, 'data-dir': ':memory:', 'listen-peer-urls': url, 'initial-advertise-peer-urls': url };
+    const server = await startServer(createConfig(flags));
+    const error = await failureOf(connect(address, { connectTimeout: 60_000 })).finally(() => server.stop());
+    expect(error.message).toContain(`UNAVAILABLE: ${address}: this is the peer port of a Quorate member`);
+  });
+
   it('lists a separate reason for each endpoint', async () => {
     const silent = createServer();
     const addresses = [await listening(silent), await freeAddress()];

@@ -3,6 +3,7 @@ import type { WithPasswordFile } from '../../api/connect-options.js';
 import { isReady } from '../../api/readiness.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import type { Client } from '../../client.js';
+import { wrongType } from '../../core/argument-types.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
@@ -49,6 +50,7 @@ export const fastifyQuorate: FastifyPluginAsync<WithPasswordFile<FastifyQuorateO
 async function register(app: FastifyInstance, options: WithPasswordFile<FastifyQuorateOptions>): Promise<void> {
   const names = { ...SOURCE_OPTIONS, readiness: true, readyInOutage: true } as const;
   checkOptions(DEFAULT_POLICY, 'fastifyQuorate', options, names, rejectAll);
+  if (options === undefined) throw wrongType('the options of fastifyQuorate must be an object', options);
   const { readiness, readyInOutage = false, ...source } = options;
   if (readiness !== undefined && !(typeof readiness === 'string' && readiness.startsWith('/'))) {
     throw invalid("readiness must be a path such as '/ready'", readiness);

@@ -4,6 +4,7 @@ import { ModulesContainer } from '@nestjs/core';
 import type { WithPasswordFile } from '../../api/connect-options.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import { Client } from '../../client.js';
+import { wrongType } from '../../core/argument-types.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
@@ -84,6 +85,7 @@ export class QuorateModule {
     );
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory must be a function', options?.useFactory);
     const { imports = [], inject = [], useFactory } = options;
+    if (!(Symbol.iterator in Object(imports))) throw wrongType('imports must be an array', imports);
     return {
       module: QuorateModule,
       global: true,

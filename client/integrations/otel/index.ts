@@ -1,4 +1,5 @@
 /** The entry point of `@quorate/client/otel`. */
+import { checkMethod } from '../../core/argument-types.js';
 import type { MeterProvider, Span, TracerProvider } from '@opentelemetry/api';
 import { loadApi } from './api.js';
 import { instrumentGrants } from './grants.js';
@@ -26,7 +27,7 @@ let ending: Promise<() => void> | undefined;
  * with UNSUPPORTED if `@opentelemetry/api` is missing or older than 1.9.
  */
 export function instrument(options: InstrumentOptions = {}): Promise<() => void> {
-  ending ??= begin(options).catch((error: unknown) => {
+  ending ??= begin(options ?? {}).catch((error: unknown) => {
     ending = undefined;
     throw error;
   });
@@ -35,6 +36,7 @@ export function instrument(options: InstrumentOptions = {}): Promise<() => void>
 
 async function begin({ tracerProvider, meterProvider }: InstrumentOptions): Promise<() => void> {
   const api = await loadApi();
+  checkMethod('tracerProvider must be a TracerProvider', tracerProvider ?? api.trace, 'getTracer');
   const tracer = (tracerProvider ?? api.trace).getTracer(NAME);
   const lazyMetric = lazyMetrics(() => meterProvider ?? api.metrics.getMeterProvider(), NAME);
   const unended = new Set<Span>();

@@ -8,6 +8,7 @@ import { ScheduleKeys, slotIn, slotText } from '#common/recipes/schedule-keys.js
 import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
 import { cmp, get } from '../../api/txn.js';
 import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
+import { wrongType } from '../../core/argument-types.js';
 import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import { commitWithRetries } from '../runtime/retry.js';
@@ -116,6 +117,7 @@ export class ClusterCron implements AsyncDisposable {
    * cluster did not assign that run to this instance.
    */
   runOf(context: TaskContext): CronRun {
+    if (typeof context?.date?.getTime !== 'function') throw wrongType('runOf takes the context that node-cron passes to the job', context);
     const run = this.#jobs.runOf(context);
     if (run !== undefined) return run;
     const detail = `${slotText(context.date.getTime())} is not a run that the cluster assigned to this instance`;
@@ -127,6 +129,7 @@ export class ClusterCron implements AsyncDisposable {
    * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
+    options ??= {};
     checkOptions({ logger: this.#deps.logger }, 'schedule.close', options, { timeout: true });
     const { timeout = Infinity } = options;
     this.#closing.abort(stopReason('the schedule is closing'));

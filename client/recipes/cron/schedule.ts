@@ -114,6 +114,7 @@ export class Schedule implements AsyncDisposable {
    * (default: Infinity) for them. Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
+    options ??= {};
     checkOptions({ logger: this.#args.deps.logger }, 'schedule.close', options, { timeout: true });
     const { timeout = Infinity } = options;
     this.#closing.abort(stopReason('the schedule is closing'));

@@ -3,6 +3,7 @@ import { parseJsonObject } from '#common/recipes/fields.js';
 import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
 import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
+import { checkObject } from '../../core/argument-types.js';
 import { checkInteger } from '../../core/numbers.js';
 import { type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
@@ -120,6 +121,7 @@ export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */
 export function specFrom(options: Readonly<Record<string, unknown>> | CronOptions): Spec {
+  checkObject("a schedule needs options such as { rule: '0 3 * * *', timezone: 'UTC' }", options);
   const { rule, timezone, dayFields = 'both', missed = 'once', overlap = 'forbid' } = options;
   const { retries = 0, spread = 0, keep = 50, version = 0 } = options;
   // A stored spec has null here, because JSON cannot represent Infinity.

@@ -68,7 +68,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
     super(deps, key, `the config ${JSON.stringify(key)}`);
     checkOptions(deps, 'client.config', options, CONFIG_OPTIONS, rejectUnshared(['ttl', 'revision', 'from']));
-    checkSchema('schema', schema);
+    checkSchema('the schema in client.config(key, schema, options)', schema);
     if (!Object.hasOwn(options ?? {}, 'default')) throw invalidArgument('client.config needs the option default');
     this.#deps = deps;
     this.#key = key;

@@ -3,9 +3,10 @@ import { assert } from '#common/assert.js';
 import { ownCopy } from '#common/own-copy.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
-import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
+import { anyValue, checkSchema, type Codec, jsonOrUndefined, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { type TimeLeft, timeLeft, waitAtMost } from '../../calls/waiting.js';
+import { findLossInJson } from '../../api/json-loss.js';
 import {
   CALL_OPTIONS,
   checkOptions,
@@ -29,7 +30,6 @@ import type { KeyValue } from '../../wire/key-value.js';
 import { throwWithTimeoutReason } from '../locks/timeout-reason.js';
 import type { Mutex } from '../locks/mutex.js';
 import { type RunDeps, runUnder } from '../locks/run-under.js';
-import { findLossInJson, jsonOrUndefined } from './once-codec.js';
 import type { OnceResults } from './once-results.js';
 import { storeThroughOutage } from './once-store.js';
 
@@ -209,10 +209,6 @@ function checkJson(policy: OptionPolicy, key: string, result: unknown): void {
   if (lost === undefined) return;
   const detail = `JSON does not preserve the ${lost} in the result of ${key}: pass the option value or codec`;
   warnOrThrow(policy, `once ${lost}`, new QuorateError('INVALID_VALUE', { detail, outcome: 'unknown' }));
-}
-
-function anyValue<Value>(): StandardSchema<Value, Value> {
-  return { '~standard': { version: 1, vendor: 'quorate', validate: (value) => ({ value: value as Value }) } };
 }
 
 /** Acquires the lock, but first waits for this client's earlier function of the key, if that has outlived an outage. */

@@ -234,7 +234,7 @@ function startDeadline(
   const left: TimeLeft = () => ({ timeout: Math.max(1, deadlineAt + extensionMs - deps.clock.now()), signal });
   const onRequired = ({ guards }: Ownership): void => {
     if (options.timeout !== undefined) return;
-    for (const { waitMs = 0 } of guards) extensionMs = Math.max(extensionMs, waitMs - timeout);
+    for (const { waitMs = 0 } of guards ?? []) extensionMs = Math.max(extensionMs, waitMs - timeout);
   };
   return { left, onRequired };
 }

@@ -56,8 +56,8 @@ export class Mutex {
 
   /** @internal */
   constructor(deps: LockDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
-    const { keepFor = 0, queue = false } = options;
     checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
+    const { keepFor = 0, queue = false } = options;
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
     this.#waitsForOwn = deps.waitForOwnLocks === true && target === 'mutex';

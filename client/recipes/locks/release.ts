@@ -1,6 +1,7 @@
 /** Releases acquire requests, whether they hold a lock or still wait for it. */
 import type { Lease } from '../../api/lease.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
+import { wrongType } from '../../core/argument-types.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { grantRelease, type ReleaseFlags } from '../../wire/grant-wire.js';
 import { cleanUp } from '../runtime/cleanup.js';
@@ -19,6 +20,7 @@ export class LockLeaseUse implements LeaseUse {
   readonly #attempt: string;
 
   constructor(use: LeaseUse, attempt: string) {
+    if (use.lease?.locks === undefined) throw wrongType('lease must be the result of client.lease.grant', use.lease);
     this.lease = use.lease;
     this.#use = use;
     this.#attempt = attempt;

@@ -90,7 +90,7 @@ export interface DeadLetter {
   readonly payload: Uint8Array;
 }
 
-const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = { value: true, codec: true, maxDepth: true };
+export const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = { value: true, codec: true, maxDepth: true };
 const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, delay: true, rerun: true };
 const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   concurrency: true,

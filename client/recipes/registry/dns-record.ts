@@ -35,6 +35,7 @@ export function dnsRecordOf(
 ): DnsRecord {
   checkOptions(DEFAULT_POLICY, 'the dns option', dns, { name: true, path: true }, rejectAll);
   const { name, path = '/skydns' } = dns;
+  if (typeof path !== 'string') throw invalid('dns.path must be a string', path);
   const domain = `${id}.${typeof name === 'string' ? name.replace(/\.$/, '') : ''}`;
   const labels = domain.toLowerCase().split('.');
   if (!labels.every((label) => DNS_LABEL.test(label)))

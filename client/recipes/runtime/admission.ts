@@ -7,6 +7,7 @@ import { Deadlines } from '../../calls/deadlines.js';
 import type { DroppedCalls } from '../../calls/dropped-calls.js';
 import { WAITING_MAX } from '../../calls/pending-calls.js';
 import { canceled } from '../../calls/waiting.js';
+import { checkObject } from '../../core/argument-types.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { WheelEntry } from '../../core/deadline-wheel.js';
 import { type LoadControl, type LoadKind, SESSION_WINDOW } from '../../core/load-control.js';
@@ -67,6 +68,7 @@ export class Admission {
    */
   refusal(options: CallOptions, kind: LoadKind = 'lock'): Promise<never> | undefined {
     const { clock, load, dropped } = this.#deps;
+    checkObject('the options must be an object such as { timeout }', options);
     const { timeout = Infinity, signal } = options;
     if (ADMITTED in options || signal?.aborted === true) return undefined;
     if (!(timeout > 0 && load.drops(clock.now(), timeout, kind))) return undefined;

@@ -32,7 +32,7 @@ export function whenHeld(
   options: CallOptions,
   ended: AbortSignal,
 ): Promise<void> {
-  return withLinkedSignal([options.signal, ended], (signal) =>
+  return withLinkedSignal([options?.signal, ended], (signal) =>
     lease.whenDecided({ ...options, signal }, () => owner.assertHeld()),
   ).catch((error: unknown) => {
     if (ended.aborted) owner.assertHeld();

@@ -33,6 +33,35 @@ const PROGRAM = `
   export const all: ExploreReport[] = [fields, ...(await Promise.all([explore({ seeds: 1 }, () => {})]))];
   export const same = (run: ReturnType<typeof explore>): Promise<ExploreReport> => run;
   export const left = (limiter: RateLimiter): Promise<number> => limiter.take().then((d: RateDecision) => d.remaining);`;
+const FAKE_FACTORIES = `
+  import { type Client, connect, type InProcessServer, type Queue, type QueueOptions } from 'quorate';
+  import { z } from 'zod';
+  type Target = string | readonly string[] | InProcessServer | undefined;
+  declare const client: Client;
+  declare function fakeQueue<I, O>(name: string, options: QueueOptions<I, O>): Queue<I, O>;
+  export const target = (given: Parameters<typeof connect>[0]): Target => given;
+  export const wrapper: typeof connect = (given: Target) => connect(given);
+  export const schema = (options: Parameters<Client['queue' | 'keyspace' | 'mirror']>[1]) => options.value['~standard'];
+  export const annotated: Pick<Client, 'queue'> = { queue: fakeQueue };
+  export const inferred: Pick<Client, 'queue' | 'keyspace' | 'mirror'> = {
+    queue: (name, options) => fakeQueue(name.trim(), options),
+    keyspace: (prefix, options) => client.keyspace(prefix, options),
+    mirror: async (prefix, { value }) => client.mirror(value['~standard'].vendor + prefix, { value }),
+  };
+  export const forwarding: Client['queue'] = (...args) => client.queue(...args);
+  export const typed = client.queue('q', { value: z.string().transform(Number) }).process((job) => job.value.toFixed());`;
+const FIRST_ATTEMPTS = `
+  import { connect, type ConnectOptions, createAdmin } from 'quorate';
+  const client = await connect({ name: 'billing' });
+  export const open = (options: ConnectOptions) => [connect(options), createAdmin({ endpoints: 'a:1', timeout: 1 })];
+  await client.queue('mail').add({ to: 'ann' });
+  await client.queue<string>('mail', { maxDepth: 1 }).process((job) => job.value.trim());
+  (await client.keyspace<number>('n/').get('a'))?.value.toFixed();
+  (await client.mirror<number>('n/')).get('a')?.toFixed();
+  // @ts-expect-error
+  client.queue('mail', { depth: 1 });
+  // @ts-expect-error
+  await connect({ hosts: 'a:1' });`;
 const PROGRAM_OF_0_2 = `
   import { test } from 'node:test';
   import { explore } from 'quorate/testing';
@@ -120,7 +149,9 @@ beforeAll(() => {
     ...[...releases, 'current' as const].flatMap((version) => [
       ...entryPoints(version).values(),
       write(`${version}/program.ts`, PROGRAM),
+      write(`${version}/factories.ts`, FAKE_FACTORIES),
     ]),
+    write('current/first.ts', FIRST_ATTEMPTS),
     write('current/older.ts', PROGRAM_OF_0_2),
     write('current/wrappers.ts', WRAPPERS),
     write('current/members.ts', NEWER_MEMBERS),
@@ -154,6 +185,10 @@ describe.each(releases)('the types of release %s', (release) => {
   it('compile the same program as the current types', () => {
     expect([errorsOf(`${release}/program.ts`), errorsOf('current/program.ts')]).toEqual([[], []]);
   });
+});
+
+it('factories compile without a target or schema, and so do their fakes from 0.6.0', () => {
+  expect(['current/first.ts', '0.6.0/factories.ts', 'current/factories.ts'].map(errorsOf)).toEqual([[], [], []]);
 });
 
 it('a test of node:test can return the promise of explore, as in 0.2.0', () => {

@@ -243,7 +243,7 @@ describe('a job queue', () => {
   it('rejects invalid names and options', async () => {
     const { client } = await startWithClients();
     expect(() => client.queue('a/b', { value: z.number() })).toThrow('without "/", not "a/b"');
-    expect(() => client.queue('a', {} as never)).toThrow('Standard Schema');
+    expect(() => client.queue('a', { value: {} } as never)).toThrow('Standard Schema');
     await expect(queueOf(client).add(1, { priority: 1 } as never)).rejects.toThrow('no option "priority"');
     await expect(queueOf(client).add(1, { delay: -1 })).rejects.toThrow('delay must be');
     await expect(queueOf(client).add(1, { rerun: true })).rejects.toThrow('rerun needs an id');

@@ -1,12 +1,3 @@
-/** The default serialization of the results of `client.once`. */
-import { type Codec, json } from '../../api/typed-values.js';
-
-/** JSON has no text for undefined, so it is stored as an empty value. */
-export const jsonOrUndefined: Codec = {
-  encode: (value) => (value === undefined ? '' : json.encode(value)),
-  decode: (bytes) => (bytes.length === 0 ? undefined : json.decode(bytes)),
-};
-
 /** Names the first part of a serializable value that has another type after a JSON round trip, such as "Date". */
 export function findLossInJson(value: unknown): string | undefined {
   let found: string | undefined;
