@@ -389,6 +389,7 @@ export class Client implements AsyncDisposable {
 
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
+    options ??= {};
     checkOptions(this.#deps, 'client.watch', options, WATCH_OPTIONS);
     return this.#openWatch(range, options, 'loop');
   }
@@ -401,7 +402,13 @@ export class Client implements AsyncDisposable {
     const known = { value: true, key: true, codec: true } as const;
     checkOptions(this.#deps, 'client.keyspace', options, known);
     checkStringName(this.#deps, 'the prefix of a keyspace', prefix);
-    return new Keyspace<Input, Output, Key>(this.kv, this.#watchLoop, prefix, withDefaultSchema(options, known), this.#deps);
+    return new Keyspace<Input, Output, Key>(
+      this.kv,
+      this.#watchLoop,
+      prefix,
+      withDefaultSchema(options, known),
+      this.#deps,
+    );
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */

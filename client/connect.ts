@@ -96,7 +96,11 @@ function isOptions(target: unknown): target is OptionsFirst<object> {
 }
 
 /** Rejects unknown options: with a misspelled `endpoints`, the client would use the cluster in the environment. */
-function splitTarget(method: string, given: OptionsFirst<object>, known: Record<string, true>): [Target | undefined, object] {
+function splitTarget(
+  method: string,
+  given: OptionsFirst<object>,
+  known: Record<string, true>,
+): [Target | undefined, object] {
   findUnknownOptions(method, given, { endpoints: true, ...known }, rejectAll);
   const { endpoints, ...options } = given;
   return [endpoints, options];
@@ -216,7 +220,8 @@ export function createAdmin(
   target?: Target | OptionsFirst<AdminOptions>,
   options: WithPasswordFile<AdminOptions> = OMITTED,
 ): AdminClient {
-  if (options === OMITTED && isOptions(target)) return createAdmin(...splitTarget('createAdmin', target, ADMIN_OPTIONS));
+  if (options === OMITTED && isOptions(target))
+    return createAdmin(...splitTarget('createAdmin', target, ADMIN_OPTIONS));
   options ??= {};
   // The options that this tolerates are reported with those of `connect`.
   findUnknownOptions('createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
@@ -317,7 +322,8 @@ function createDeps(
   });
   const { connections, rotation, authenticator } = connectivity;
   const tokenMonitor = new TokenMonitor(logger);
-  if (options.namespace !== undefined && options.namespace?.length !== 0) checkBytesOfAnyRealm('namespace', options.namespace);
+  if (options.namespace !== undefined && options.namespace?.length !== 0)
+    checkBytesOfAnyRealm('namespace', options.namespace);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusEmitter();
   const closing = new AbortController();
@@ -421,14 +427,21 @@ async function openCaller(
 }
 
 /** Checks for etcd's Range RPC, because an unrelated gRPC server lacks Quorate's session API just as etcd does. */
-async function requireEtcd(caller: Caller, { requests, connections, rotation }: SharedDeps, options: CallOptions): Promise<void> {
+async function requireEtcd(
+  caller: Caller,
+  { requests, connections, rotation }: SharedDeps,
+  options: CallOptions,
+): Promise<void> {
   try {
     await caller.call(requests.get('quorate', 'serializable'), options);
   } catch (error) {
     if (isQuorateError(error, 'CANCELED')) throw error;
     if (!isQuorateError(error, 'UNIMPLEMENTED')) return;
     const { member = rotation.current } = error;
-    const describing = describeWrongPort(connections.forCall(member), Math.min(options.timeout ?? Infinity, TIMEOUT_MS));
+    const describing = describeWrongPort(
+      connections.forCall(member),
+      Math.min(options.timeout ?? Infinity, TIMEOUT_MS),
+    );
     const detail = `${member}: ${await orAborted(describing, options.signal)}`;
     throw new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail, cause: error });
   }

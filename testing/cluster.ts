@@ -404,7 +404,7 @@ export class VirtualCluster implements TestCluster {
 
   #checkNewClient(method: string, name: string, options: TestClientOptions): void {
     this.scheduler.assertOpen();
-    checkOptions(DEFAULT_POLICY, `cluster.${method}`, options ?? {}, CLIENT_OPTIONS, rejectAll);
+    checkOptions(DEFAULT_POLICY, `cluster.${method}`, options, CLIENT_OPTIONS, rejectAll);
     if (typeof name !== 'string' || name === '') throw invalid('a client needs a name', name);
     const old = this.clients.get(name);
     const isLive = old !== undefined && !old.process.isEnded && old.client?.state !== 'closed';

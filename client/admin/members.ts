@@ -33,7 +33,8 @@ export class Members {
   async list(
     options: AdminCallOptions & { readonly consistency?: 'linearizable' | 'serializable' } = {},
   ): Promise<readonly Member[]> {
-    const { consistency = 'serializable', ...call } = options ?? {};
+    options ??= {};
+    const { consistency = 'serializable', ...call } = options;
     const linearizable = consistency === 'linearizable';
     if (!linearizable && consistency !== 'serializable') {
       throw invalid("consistency must be 'linearizable' or 'serializable'", consistency);

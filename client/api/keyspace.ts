@@ -215,7 +215,8 @@ export class Keyspace<Input, Output, Key> {
     change: (current: Entry<Key, Output> | null) => Input | undefined | Promise<Input | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult<Input>> {
-    if (typeof change !== 'function') throw wrongType('keyspace.update needs a function that returns the new value', change);
+    if (typeof change !== 'function')
+      throw wrongType('keyspace.update needs a function that returns the new value', change);
     let next: Input | undefined;
     const changeBytes = async (current: KeyValue | null): Promise<Bytes | undefined> => {
       next = await change(current === null ? null : await this.#entry(current));

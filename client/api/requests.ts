@@ -138,7 +138,10 @@ function withConsistency(consistency: Consistency, options: RangeFields): RangeF
   if (consistency === 'linearizable' || consistency === 'session') return options;
   if (consistency === 'serializable') return { ...options, isSerializable: true };
   if (Object(consistency) !== consistency)
- throw invalid("consistency must be 'linearizable', 'session', 'serializable', { revision } or { maxStalenessMs }", consistency);
+    throw invalid(
+      "consistency must be 'linearizable', 'session', 'serializable', { revision } or { maxStalenessMs }",
+      consistency,
+    );
   if ('revision' in consistency) {
     checkCount('revision', consistency.revision);
     return { ...options, revision: consistency.revision };

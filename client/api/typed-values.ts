@@ -29,7 +29,9 @@ const plainJson: Codec = {
   encode(value) {
     const lost = value === undefined ? 'undefined' : findLossInJson(value);
     if (lost === undefined) return json.encode(value);
-    throw new JsonLoss(`JSON does not preserve the ${lost} in the value: convert it, or pass the option value or codec`);
+    throw new JsonLoss(
+      `JSON does not preserve the ${lost} in the value: convert it, or pass the option value or codec`,
+    );
   },
 };
 
@@ -127,6 +129,9 @@ export function orInvalid<Result>(detail: string, convert: () => Result): Result
   try {
     return convert();
   } catch (error) {
-    throw new QuorateError('INVALID_VALUE', { detail: error instanceof JsonLoss ? error.message : detail, cause: error });
+    throw new QuorateError('INVALID_VALUE', {
+      detail: error instanceof JsonLoss ? error.message : detail,
+      cause: error,
+    });
   }
 }

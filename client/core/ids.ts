@@ -36,8 +36,8 @@ export function leaseIdFrom(id: bigint): LeaseId {
 /** Returns the lease ID as the signed 64-bit integer that the gRPC API uses. */
 export function leaseIdNumber(id: LeaseId): bigint {
   try {
-  return BigInt.asIntN(64, BigInt(`0x${id}`));
-} catch {
- throw invalid('a lease ID must be hexadecimal text such as lease.id', id);
-}
+    return BigInt.asIntN(64, BigInt(`0x${id}`));
+  } catch {
+    throw invalid('a lease ID must be hexadecimal text such as lease.id', id);
+  }
 }

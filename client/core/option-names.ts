@@ -93,7 +93,8 @@ export function findUnknownOptions(
   known: Known,
   isRejected?: OptionFilter,
 ): readonly UnknownOption[] {
-  if (given === null && Object.keys(known).length > 0) throw wrongType(`the options of ${method} must be an object`, given);
+  if (given === null && Object.keys(known).length > 0)
+    throw wrongType(`the options of ${method} must be an object`, given);
   if (typeof given !== 'object' || given === null) return [];
   const found: UnknownOption[] = [];
   for (const name of Object.keys(given)) {

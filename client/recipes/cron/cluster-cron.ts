@@ -117,7 +117,8 @@ export class ClusterCron implements AsyncDisposable {
    * cluster did not assign that run to this instance.
    */
   runOf(context: TaskContext): CronRun {
-    if (typeof context?.date?.getTime !== 'function') throw wrongType('runOf takes the context that node-cron passes to the job', context);
+    if (typeof context?.date?.getTime !== 'function')
+      throw wrongType('runOf takes the context that node-cron passes to the job', context);
     const run = this.#jobs.runOf(context);
     if (run !== undefined) return run;
     const detail = `${slotText(context.date.getTime())} is not a run that the cluster assigned to this instance`;

@@ -55,11 +55,14 @@ describe('a factory without a schema', () => {
     expect((await client.keyspace('n/', { codec }).get('a'))?.value).toBe(1n);
   });
 
-  it.each([z.string(), { schema: z.string() }, { value: undefined }])('is not a misplaced schema (%#)', async (options) => {
-    const client = await (await startCluster()).connect('client', { logger: silentLogger });
-    await expect(client.keyspace('k/', options as never).put('a', 1)).rejects.toThrow('must be a Standard Schema');
-    expect(() => client.queue('q', options as never)).toThrow('INVALID_ARGUMENT');
-  });
+  it.each([z.string(), { schema: z.string() }, { value: undefined }])(
+    'is not a misplaced schema (%#)',
+    async (options) => {
+      const client = await (await startCluster()).connect('client', { logger: silentLogger });
+      await expect(client.keyspace('k/', options as never).put('a', 1)).rejects.toThrow('must be a Standard Schema');
+      expect(() => client.queue('q', options as never)).toThrow('INVALID_ARGUMENT');
+    },
+  );
 });
 
 describe('a transaction', () => {

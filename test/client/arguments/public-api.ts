@@ -16,7 +16,9 @@ function methodsOf(name: string, source: string): string[] {
 /** Returns names such as `Kv.get` and `functions.connect`. */
 export async function publicApi(): Promise<string[]> {
   const integrations = readdirSync(join(root, 'integrations')).map((name) => `integrations/${name}/index.ts`);
-  const entries = ['index.ts', 'cron-index.ts', '../testing/index.ts', ...integrations].map((file) => join(root, file)).filter(existsSync);
+  const entries = ['index.ts', 'cron-index.ts', '../testing/index.ts', ...integrations]
+    .map((file) => join(root, file))
+    .filter(existsSync);
   // The cron entry point exports this class through a mapped type.
   const found = [methodsOf('ClusterCron', readFileSync(join(root, 'recipes/cron/cluster-cron.ts'), 'utf8'))];
   for (const entry of entries) {

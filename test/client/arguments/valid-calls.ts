@@ -277,7 +277,10 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     create: ({ client, name }) => client.barrier(name),
     calls: () => ({ enter: [{ ...CALL, count: 1, ttl: undefined }] }),
   },
-  Presence: { create: ({ client, name }) => client.barrier(name).enter({ count: 1 }), calls: () => ({ leave: [CALL] }) },
+  Presence: {
+    create: ({ client, name }) => client.barrier(name).enter({ count: 1 }),
+    calls: () => ({ leave: [CALL] }),
+  },
   Latch: {
     create: ({ client, name }) => client.latch(name, ['a']),
     calls: () => ({ countDown: ['a', CALL], wait: [CALL], remove: [CALL] }),
@@ -300,7 +303,10 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     create: ({ client }) => client.schedules,
     calls: ({ name }) => ({ list: [CALL], history: [name, CALL], trigger: [name, CALL], remove: [name, CALL] }),
   },
-  Schedule: { create: ({ client, name }) => client.cron(name, DAILY, idle), calls: () => ({ close: [unset('timeout')] }) },
+  Schedule: {
+    create: ({ client, name }) => client.cron(name, DAILY, idle),
+    calls: () => ({ close: [unset('timeout')] }),
+  },
   CronRun: {
     create: ({ client, name }) =>
       argumentOf((callback) => client.cron(name, DAILY, callback).then(() => client.schedules.trigger(name))),
@@ -343,7 +349,12 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     create: ({ client, name }) => client.registry(name),
     calls: () => ({
       register: [
-        { ...CALL, ...unset('id metadata check checkInterval ttl'), address: 'a:1', dns: { name: 'a.b', path: undefined } },
+        {
+          ...CALL,
+          ...unset('id metadata check checkInterval ttl'),
+          address: 'a:1',
+          dns: { name: 'a.b', path: undefined },
+        },
       ],
       instances: [CALL],
       watch: [SIGNAL],
@@ -422,7 +433,10 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
   },
   QuorateModule: {
     create: () => nest.QuorateModule,
-    calls: ({ client }) => ({ forRoot: [{ client }], forRootAsync: [{ useFactory: idle, ...unset('imports inject') }] }),
+    calls: ({ client }) => ({
+      forRoot: [{ client }],
+      forRootAsync: [{ useFactory: idle, ...unset('imports inject') }],
+    }),
   },
   QuorateHealthIndicator: {
     create: ({ client }) => new nest.QuorateHealthIndicator(client),
