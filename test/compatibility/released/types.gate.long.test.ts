@@ -187,8 +187,8 @@ describe.each(releases)('the types of release %s', (release) => {
   });
 });
 
-it('factories compile without a target or schema, and so do their fakes from 0.6.0', () => {
-  expect(['current/first.ts', '0.6.0/factories.ts', 'current/factories.ts'].map(errorsOf)).toEqual([[], [], []]);
+it('factories compile without a target or schema, and so do their older fakes', () => {
+  expect(['current/first.ts', `${releases.at(-1)}/factories.ts`, 'current/factories.ts'].map(errorsOf)).toEqual([[], [], []]);
 });
 
 it('a test of node:test can return the promise of explore, as in 0.2.0', () => {
