@@ -26,7 +26,7 @@ export function describeTimeouts<Api extends object>(
   for (const [name, position] of Object.entries(methods) as [string, number][]) {
     const method = Reflect.get(prototype, name) as (...args: unknown[]) => Promise<unknown>;
     function described(this: Api, ...args: unknown[]): Promise<unknown> {
-      if (args[position] === null) args[position] = undefined;
+      if (args[position] === null) args[position] = {};
       const { timeout, signal } = (args[position] ?? {}) as CallOptions;
       return method.apply(this, args).catch((error: unknown) => {
         if (error === signal?.reason) throw error;
