@@ -42,6 +42,7 @@ export const IS_UNUSED = Symbol('is unused');
 
 /** The longest time that `grant` waits for a lease to be bound to its connection. Binding then continues in the background. */
 const BINDING_WAIT_MS_MAX = 1_000;
+const GRANT_OPTIONS = { ttl: true, releaseOnDisconnect: true, outageGrace: true, ...CALL_OPTIONS } as const;
 const NO_DELAY_WARNING = 'a lease is revoked without its lock-delay, because the cluster cannot reach feature level 7';
 const UNBOUND_WARNING =
   'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
@@ -361,12 +362,7 @@ export class Leases {
   async grant(settings: LeaseGrantOptions): Promise<Lease> {
     checkObject('client.lease.grant takes options such as { ttl: 10_000 }', settings);
     const { ttl, releaseOnDisconnect, outageGrace, ...options } = settings;
-    checkOptions(this.#deps, 'client.lease.grant', options, {
-      ttl: true,
-      releaseOnDisconnect: true,
-      outageGrace: true,
-      ...CALL_OPTIONS,
-    });
+    checkOptions(this.#deps, 'client.lease.grant', options, GRANT_OPTIONS);
     checkMs('ttl', ttl);
     warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'ttl', ttl);
     const graceMs = graceOf({ releaseOnDisconnect });

@@ -106,7 +106,8 @@ describe('the error of a failed connect', () => {
     const url = `http://${address}`;
     const flags = { ...ANY_PORTS, 'data-dir': ':memory:', 'listen-peer-urls': url, 'initial-advertise-peer-urls': url };
     const server = await startServer(createConfig(flags));
-    const error = await failureOf(connect(address, { connectTimeout: 60_000 })).finally(() => server.stop());
+    const error = await failureOf(connect(address, { connectTimeout: 60_000 }));
+    await server.stop();
     expect(error.message).toContain(`UNAVAILABLE: ${address}: this is the peer port of a Quorate member`);
   });
 
