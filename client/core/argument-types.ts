@@ -23,7 +23,7 @@ export function isRecord(value: unknown): boolean {
 
 function describeType(value: unknown): string {
   if (value === null || value === undefined) return String(value);
-  if (value instanceof Promise) return 'a promise: await it first';
+  if (Object.prototype.toString.call(value) === '[object Promise]') return 'a promise: await it first';
   if (Array.isArray(value)) return 'an array';
   return typeof value === 'object' ? 'another object' : `a ${typeof value}`;
 }

@@ -267,7 +267,12 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
   },
   Election: {
     create: ({ client, name }) => client.election(name),
-    calls: () => ({ lead: [idle, { ...RUN, value: undefined }], observe: [SIGNAL] }),
+    calls: () => ({
+      lead: [idle, { ...RUN, value: undefined }],
+      campaign: [{ ...ACQUIRE, value: undefined }],
+      leader: [CALL],
+      observe: [SIGNAL],
+    }),
   },
   Term: {
     create: ({ client, name }) => argumentOf((callback) => client.election(name).lead(callback, { read: ['k'] })),

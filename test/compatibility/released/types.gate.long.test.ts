@@ -266,7 +266,11 @@ describe.each(releases)('the types of release %s', (release) => {
 });
 
 it('factories compile without a target or schema, and so do their older fakes', () => {
-  expect(['current/first.ts', `${releases.at(-1)}/factories.ts`, 'current/factories.ts'].map(errorsOf)).toEqual([[], [], []]);
+  expect(['current/first.ts', `${releases.at(-1)}/factories.ts`, 'current/factories.ts'].map(errorsOf)).toEqual([
+    [],
+    [],
+    [],
+  ]);
 });
 
 it('a test of node:test can return the promise of explore, as in 0.2.0', () => {
