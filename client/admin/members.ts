@@ -33,6 +33,7 @@ export class Members {
   async list(
     options: AdminCallOptions & { readonly consistency?: 'linearizable' | 'serializable' } = {},
   ): Promise<readonly Member[]> {
+    options ??= {};
     const { consistency = 'serializable', ...call } = options;
     const linearizable = consistency === 'linearizable';
     if (!linearizable && consistency !== 'serializable') {

@@ -101,6 +101,16 @@ describe('the error of a failed connect', () => {
     expect(clock.pending.size).toBe(0);
   });
 
+  it('reports the peer port of a member', async () => {
+    const address = await freeAddress();
+    const url = `http://${address}`;
+    const flags = { ...ANY_PORTS, 'data-dir': ':memory:', 'listen-peer-urls': url, 'initial-advertise-peer-urls': url };
+    const server = await startServer(createConfig(flags));
+    const error = await failureOf(connect(address, { connectTimeout: 60_000 }));
+    await server.stop();
+    expect(error.message).toContain(`UNAVAILABLE: ${address}: this is the peer port of a Quorate member`);
+  });
+
   it('lists a separate reason for each endpoint', async () => {
     const silent = createServer();
     const addresses = [await listening(silent), await freeAddress()];
@@ -153,10 +163,10 @@ describe('connect argument validation', () => {
     [undefined, {}, 'set QUORATE_ENDPOINTS'],
     [null, {}, 'null is not an endpoint'],
     [[], {}, 'no endpoint given'],
-    ['a:1', null, 'an option of connect is invalid'],
+    ['a:1', null, 'the options of connect must be an object'],
     ['a:1', { tls: { ca: '/etc/ca.pem' } }, 'tls.ca must hold PEM text: the name of a file is tls.caFile'],
     ['a:1', { tls: { key: '-----BEGIN', keyFile: '/k' } }, 'tls.key and tls.keyFile exclude each other'],
-    ['a:1', { namespace: 5 }, 'an option of connect is invalid'],
+    ['a:1', { namespace: 5 }, 'namespace must be a string'],
     ['a:1', { logger: null }, 'logger has no method debug'],
     ['a:1', { logger: { warn: () => undefined } }, 'logger has no method debug'],
     ['a:1', { name: 5 }, 'name must be text'],
