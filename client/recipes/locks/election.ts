@@ -123,7 +123,8 @@ export class Term {
    * Gives up the leadership, and resolves with false if it was already lost. `to` is the candidacy ID (`attempt`) of
    * the candidate to lead next; if it is not waiting, the call rejects with GRANT_NOT_FOUND and the term continues.
    */
-  resign({ to = '', ...options }: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
+  resign(settings: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
+    const { to = '', ...options } = settings ?? {};
     return to === '' ? this.#grant.release(options) : this.#grant.handOver(to, options);
   }
   /** Returns an operation that resigns together with a transaction's writes. See {@link Grant.releaseOp}. */
