@@ -11,6 +11,8 @@ export interface Pair {
   /** Orders the pairs that were tried equally often: 0 for the most likely bugs, and always below 1. */
   rank: number;
   tries: number;
+  /** The calls of libraries at this point that have had the fault. */
+  readonly triedSites: Set<string>;
   /** The number of runs that reached the point, and the last of them. */
   runs: number;
   lastRun: number;
@@ -20,6 +22,10 @@ export interface Pair {
 
 /** Further pairs get no faults. */
 const PAIRS_MAX = 10_000;
+/** Further calls get faults only at their results. */
+const ASYNC_CALLS_MAX = 10_000;
+/** Further calls of libraries at one point get faults only by chance. */
+const SITES_MAX = 32;
 /** No instance is paused after a further first read. */
 const FIRST_READS_MAX = 100;
 /** A point that a smaller share of the runs reaches, such as a retry, is rare: no run waits for it. */
@@ -38,6 +44,7 @@ export class Coverage {
   readonly firstReads = new Set<string>();
   coincidences = 0;
   readonly #pairs = new Map<string, Pair>();
+  readonly #asyncCalls = new Set<string>();
   #run = 0;
 
   get isEmpty(): boolean {
@@ -50,7 +57,7 @@ export class Coverage {
   }
 
   get hasCalls(): boolean {
-    return this.#inCode.some(({ step }) => step.kind === 'result');
+    return [...this.#pairs.values()].some(({ step }) => step.kind === 'result');
   }
 
   /** True if a tracked call had no frame of the application in its stack. */
@@ -68,7 +75,7 @@ export class Coverage {
 
   /** The pairs whose point is a place in the application's code. */
   get #inCode(): readonly Pair[] {
-    return [...this.#pairs.values()].filter(({ step }) => step.kind !== 'reply');
+    return [...this.#pairs.values()].filter(({ step }) => step.kind !== 'reply' && step.place.isInternal !== true);
   }
 
   startRun(): void {
@@ -91,15 +98,23 @@ export class Coverage {
     );
   }
 
+  /** Returns false for a call that must return its result at once. In a library, it can share its point with queries. */
+  canInterrupt(step: Step): boolean {
+    return step.mayBeSynchronous !== true || this.#asyncCalls.has(callOf(step));
+  }
+
   /** Records that the run has reached a step, and returns the pairs of its point with each of `kinds`. */
   reach(step: Step, kinds: readonly Kind[], isHolder: boolean): readonly Pair[] {
-    if (step.call !== undefined) this.reach({ ...step.call, mayBeSynchronous: false }, kinds, isHolder);
+    if (step.call !== undefined) {
+      if (this.#asyncCalls.size < ASYNC_CALLS_MAX) this.#asyncCalls.add(callOf(step.call));
+      this.reach({ ...step.call, mayBeSynchronous: false }, kinds, isHolder);
+    }
     const point = pointOf(step);
     const isAddable = step.mayBeSynchronous !== true && this.#pairs.size < PAIRS_MAX;
     return kinds.flatMap((kind) => {
       const key = `${kind} ${point}`;
       if (!isUseful(kind, step) || (!isAddable && !this.#pairs.has(key))) return [];
-      const pair = this.#pairs.get(key) ?? { point, kind, step, rank: 1, tries: 0, runs: 0, lastRun: 0, visits: 0 };
+      const pair = this.#pairs.get(key) ?? newPair(point, kind, step);
       this.#pairs.set(key, pair);
       pair.rank = Math.min(pair.rank, rankOf(step, kind, isHolder));
       if (pair.lastRun < this.#run) pair.runs += 1;
@@ -113,6 +128,24 @@ export class Coverage {
 /** The pair with the lowest cost is tried first. */
 export function costOf({ tries, rank }: Pair): number {
   return tries + rank;
+}
+
+/** Returns whether `step` is a call of a library, and the pair's fault has so far hit only other calls at its point. */
+export function isUntriedSite({ tries, triedSites }: Pair, { method, place: { librarySite = '' } }: Step): boolean {
+  return tries > 0 && method !== undefined && triedSites.size < SITES_MAX && !triedSites.has(librarySite);
+}
+
+export function addTry(pair: Pair, { place: { librarySite = '' } }: Step, weight: number): void {
+  pair.tries += weight;
+  if (pair.triedSites.size < SITES_MAX) pair.triedSites.add(librarySite);
+}
+
+function newPair(point: string, kind: Kind, step: Step): Pair {
+  return { point, kind, step, rank: 1, tries: 0, triedSites: new Set(), runs: 0, lastRun: 0, visits: 0 };
+}
+
+function callOf({ method, place }: Step): string {
+  return `${method} ${place.librarySite} < ${place.id}`;
 }
 
 /** An unknown place may stand for many calls, so it never counts as tried. */

@@ -11,7 +11,7 @@ import type { Step } from '../steps/process-steps.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
 import { DEPLOY_KINDS, type PlannedFault, type Kind } from './faults.js';
 import { Coincidences, FirstReads } from './coincidences.js';
-import { type Coverage, costOf, type Pair } from './coverage.js';
+import { addTry, type Coverage, costOf, isUntriedSite, type Pair } from './coverage.js';
 import type { ClientStep, FaultPlan, Injector } from './injector.js';
 import { type EventScope, randomPlan } from './random-plan.js';
 import { Takeover } from './takeover.js';
@@ -62,6 +62,8 @@ class StepPlanner {
   readonly #random: Random;
   /** The first seed only finds the points, so it runs the same with or without other seeds. */
   readonly #mode: 'first' | 'guided' | 'random';
+  /** The single calls of libraries wait until all common points are tried, so that those points need no more seeds. */
+  readonly #triesSites: boolean;
   readonly #coincidences: Coincidences | undefined;
   readonly #firstReads = new FirstReads();
   /** How often each process has reached each point since the last fault. */
@@ -81,7 +83,8 @@ class StepPlanner {
     this.#injector = injector;
     this.#options = options;
     this.#random = streamOf(seed, 'step faults');
-    const isGuided = coverage.untried.length > 0 ? seed % 4 !== 1 : seed % 2 === 0;
+    this.#triesSites = coverage.untried.length === 0;
+    const isGuided = this.#triesSites ? seed % 2 === 0 : seed % 4 !== 1;
     this.#mode = coverage.isEmpty ? 'first' : isGuided || !coverage.hasEvents ? 'guided' : 'random';
     const canCoincide = options.eventScope !== 'none' && (coverage.hasGrants || coverage.firstReads.size > 0);
     const hasCoincidences = canCoincide && this.#mode === 'random' && seed % 4 === 3;
@@ -149,21 +152,22 @@ class StepPlanner {
     const key = `${client} ${pairs[0]?.point}`;
     const repetitions = this.#repetitions.get(key) ?? 0;
     this.#repetitions.set(key, repetitions + 1);
-    const due = pairs.filter((pair) => this.#isDue(pair, repetitions));
-    if (due.length === 0) return undefined;
+    const due = pairs.filter((pair) => this.#isDue(pair, step, repetitions));
+    if (due.length === 0 || !coverage.canInterrupt(step)) return undefined;
     const pair = pick(this.#random, due);
     // A later fault counts less, because the other instances may have finished, so that none takes over. A reply counts
     // less because it stands for several places, and a failed call because its effect depends on the visit.
     const weight = (this.#faults === 0 && step.kind !== 'reply' ? 1 : 0.5) * (pair.kind === 'failCall' ? 0.5 : 1);
     // No process can take over from the only instance, so its kills are repeated more often than its pauses.
-    pair.tries += pair.kind === 'pauseClient' && cluster.instances.size === 1 ? weight * 3 : weight;
+    addTry(pair, step, pair.kind === 'pauseClient' && cluster.instances.size === 1 ? weight * 3 : weight);
     this.#faults += 1;
     this.#lowestCost = coverage.lowestCost();
     this.#repetitions.clear();
     return pair;
   }
 
-  #isDue(pair: Pair, repetitions: number): boolean {
+  #isDue(pair: Pair, step: Step, repetitions: number): boolean {
+    if (this.#triesSites && isUntriedSite(pair, step)) return this.#faults < FAULTS_MAX.untried;
     const isUntried = pair.tries === 0;
     if (this.#faults >= (isUntried ? FAULTS_MAX.untried : FAULTS_MAX.any)) return false;
     if (this.#mode === 'random') return isUntried && (this.#options.coverage.isRare(pair) || pair.runs >= PASSED_RUNS);

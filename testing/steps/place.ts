@@ -3,12 +3,16 @@ import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export interface Place {
-  /** Equal for equal call stacks. */
+  /** Equal if the frames of the application are equal. */
   readonly id: string;
+  /** Distinguishes the calls that a library makes for one call of the application. Empty for a direct call. */
+  readonly librarySite?: string;
   /** The files and lines, innermost first, such as `db.js:7 < shop.js:31 < 12`. */
   readonly text: string;
   /** True if the stack has no frame of the application, so that the place may stand for many. */
   readonly isUnknown?: boolean;
+  /** True if a helper of Quorate, such as `fenced`, has called without a frame of the application. */
+  readonly isInternal?: boolean;
 }
 
 type AnyFunction = (...args: never[]) => unknown;
@@ -17,6 +21,7 @@ type AnyFunction = (...args: never[]) => unknown;
 const DEPTH_MAX = 20;
 const FRAMES_MAX = 8;
 const SHOWN_FRAMES_MAX = 5;
+const LIBRARY_FRAMES_MAX = 3;
 const CACHED_PLACES_MAX = 10_000;
 
 /** Formatting a stack trace applies source maps, which is slow, so it happens once per place. */
@@ -29,19 +34,26 @@ const root = callSites(callSites, 1)[0]
 export function currentPlace(): Place {
   const sites = callSites(currentPlace, DEPTH_MAX);
   const chosen = chooseFrames(sites);
-  const id = chosen.map((site) => `${site.getFileName()}:${site.getPosition()}`).join();
-  const known = places.get(id);
+  const inner = libraryFrames(sites);
+  const [id, librarySite] = [idOf(chosen), idOf(inner)];
+  const key = `${librarySite} < ${id}`;
+  const known = places.get(key);
   if (known !== undefined) return known;
   const lines = String(captureStack(currentPlace, DEPTH_MAX)).split('\n');
-  const texts = chosen.map((site) => fileAndLine(lines[sites.indexOf(site) + 1] ?? ''));
-  const isUnknown = chosen.every((site) => isLibrary(site.getFileName() ?? ''));
+  const isInApplication = chosen.some((site) => !isLibrary(site.getFileName() ?? ''));
+  const isInternal = !isInApplication && isOwnFile(inner[0]?.getFileName() ?? '', /^client[/\\]integrations/);
+  const isUnknown = !isInApplication && !isInternal;
+  const shown = isInternal ? inner.slice(0, 1) : chosen;
+  const texts = shown.map((site) => fileAndLine(lines[sites.indexOf(site) + 1] ?? ''));
   const place = {
     id,
+    librarySite,
     text: isUnknown ? 'an unknown place' : chainOf([...new Set(texts)].slice(0, SHOWN_FRAMES_MAX)),
     isUnknown,
+    isInternal,
   };
   if (places.size >= CACHED_PLACES_MAX) places.clear();
-  places.set(id, place);
+  places.set(key, place);
   return place;
 }
 
@@ -63,12 +75,28 @@ function chooseFrames(sites: readonly NodeJS.CallSite[]): readonly NodeJS.CallSi
   return application.length > 0 ? application.slice(0, FRAMES_MAX) : libraries.slice(0, 1);
 }
 
+/** Returns the innermost frames of the libraries, including the SDK, that the application has called. */
+function libraryFrames(sites: readonly NodeJS.CallSite[]): readonly NodeJS.CallSite[] {
+  const frames: NodeJS.CallSite[] = [];
+  for (const site of sites) {
+    const file = site.getFileName() ?? 'node:';
+    if (file.startsWith('node:') || isOwnFile(file, /^testing[/\\]/)) continue;
+    if (!isLibrary(file) && !isOwnFile(file)) break;
+    frames.push(site);
+  }
+  return frames.slice(0, LIBRARY_FRAMES_MAX);
+}
+
+function idOf(frames: readonly NodeJS.CallSite[]): string {
+  return frames.map((site) => `${site.getFileName()}:${site.getPosition()}`).join();
+}
+
 function isLibrary(file: string): boolean {
   return file.includes('node_modules');
 }
 
-function isOwnFile(file: string): boolean {
-  return root !== undefined && file.startsWith(root) && /^(testing|client)[/\\]/.test(file.slice(root.length));
+function isOwnFile(file: string, folders: RegExp = /^(testing|client)[/\\]/): boolean {
+  return root !== undefined && file.startsWith(root) && folders.test(file.slice(root.length));
 }
 
 /** Joins the frames, and omits a file that repeats the previous one. */

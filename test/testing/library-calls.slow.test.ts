@@ -1,0 +1,82 @@
+/** Tests `explore` on the calls that a library, such as `fenced`, makes on a tracked dependency. */
+import assert from 'node:assert/strict';
+import { EventEmitter } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { runInThisContext } from 'node:vm';
+import { describe, expect, it } from 'vitest';
+import { type Grant, isLockLost } from '../../client/index.js';
+import { fenced, type SqlPool } from '../../client/integrations/fence/index.js';
+import type { PgPool } from '../../client/integrations/fence/postgres.js';
+import { explore, trackCalls } from '../../testing/index.js';
+import { finish, OPTIONS } from './instance-fixture.js';
+
+const guide = readFileSync(new URL('../../docs/guides/testing.md', import.meta.url), 'utf8');
+const assertAsInGuide = runInThisContext(
+  `(assert, isLockLost) => (error) => { ${/assert\(isLockLost.*/.exec(guide)?.[0] ?? 'throw error'} }`,
+)(assert, isLockLost);
+
+const library = (source: string) => runInThisContext(source, { filename: '/app/node_modules/library.js' });
+const connectionWith = <Result>(result: Result) =>
+  Object.assign(new EventEmitter(), { query: async () => result, release() {}, destroy() {} });
+
+describe('explore', () => {
+  const pg: SqlPool = { connect: async () => connectionWith({ rows: [{}], command: 'COMMIT' }) };
+  const mysql: SqlPool = { getConnection: async () => connectionWith([{ affectedRows: 1 }, []] as const) };
+  const returned = (pool: PgPool, grant: Grant) => fenced(pool, { name: 'm', grant }, (tx) => tx.query('UPDATE'));
+  const awaited = async (pool: PgPool, grant: Grant) => void (await returned(pool, grant));
+
+  it.each([
+    ['awaits fenced on pg', awaited, pg],
+    ['returns the promise of fenced on pg', returned, pg],
+    ['awaits fenced on mysql2', awaited, mysql],
+  ])('passes a service that %s, with the assertions of the testing guide', async (_, update, real) => {
+    const codes = new Set<string>();
+    const { warnings } = await explore({ ...OPTIONS, seeds: 50, callFailures: true }, async (cluster) => {
+      const pool = trackCalls(cluster, real as PgPool);
+      const run = (name: string) =>
+        finish(cluster, name, (client) =>
+          client
+            .mutex('m')
+            .run((grant) => update(pool, grant))
+            .catch((error) => {
+              codes.add(error.code);
+              assertAsInGuide(error);
+            }),
+        );
+      await Promise.all(['a', 'b'].map(run));
+    });
+    expect(warnings).toEqual([]);
+    expect(codes).toContain('OUTCOME_UNKNOWN');
+  });
+
+  it('neither postpones nor fails a synchronous call of a library', async () => {
+    const select = library('async (db) => { await db.query(); return [db.escape(1), db.escape(2)]; }');
+    await explore({ ...OPTIONS, seeds: 20, callFailures: true }, async (cluster) => {
+      const db = trackCalls(cluster, { query: async () => undefined, escape: (value: number) => `${value}` });
+      const read = async () => await select(db);
+      await finish(cluster, 'a', async () => {
+        for (let round = 0; round < 3; round += 1)
+          await read().then((texts) => assert.deepEqual(texts, ['1', '2']), assertAsInGuide);
+      });
+    });
+  });
+
+  it('lets each call of a library fail, but requires no seeds for that', async () => {
+    const CALLS = 14;
+    const migrate = library(`async (query) => {
+      let done = 0;
+      await null;
+      try { ${'await query(); done += 1;'.repeat(CALLS)} } catch {}
+      return done;
+    }`);
+    const outcomes = new Set<unknown>();
+    const run = (seeds: number) =>
+      explore({ ...OPTIONS, seeds, faults: [], callFailures: true }, async (cluster) => {
+        const query = trackCalls(cluster, async () => undefined);
+        await finish(cluster, 'a', async () => outcomes.add(await migrate(query)));
+      });
+    expect(await run(5)).toMatchObject({ warnings: [], faultPoints: { reached: 2, tried: 2 } });
+    await run(60);
+    expect(outcomes.size).toBe(CALLS + 1);
+  });
+});
