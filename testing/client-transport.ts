@@ -40,6 +40,8 @@ const TIMED_OUT: CallStatus = { name: 'DEADLINE_EXCEEDED', text: 'the deadline p
 
 export class ClientTransport implements Transport {
   readonly isSingleCluster = true;
+  /** Dials before a deadline would change the runs of the seeds and replays that applications have recorded. */
+  readonly isDirect = true;
   /** If set, the next reply to a request is lost, and this function is called. */
   onReplyLost: (() => void) | undefined;
   readonly #deps: ClientTransportDeps;

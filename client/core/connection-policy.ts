@@ -111,6 +111,8 @@ export class ConnectionPolicy {
   readonly calls = new CallDeadlines();
   readonly #members: MemberRotation;
   readonly #random: Random;
+  /** See `Transport.isDirect`. */
+  readonly #isDirect: boolean;
   readonly #addresses = new Map<string, AddressState>();
   /** The addresses behind which a member has become silent. */
   readonly #silent = new Set<string>();
@@ -126,9 +128,10 @@ export class ConnectionPolicy {
   /** A random number from 0 to 1 that is drawn again after each dial. */
   #jitter = 0;
 
-  constructor(members: MemberRotation, random: Random) {
+  constructor(members: MemberRotation, random: Random, isDirect: boolean) {
     this.#members = members;
     this.#random = random;
+    this.#isDirect = isDirect;
   }
 
   /** The delay of a reaction that all clients of a member share. With many clients, it outlasts an election. */
@@ -254,6 +257,7 @@ export class ConnectionPolicy {
     now: number,
   ): Timing | undefined {
     const { attempts, startedAt, blocksCalls, leaseDialAt = Infinity, delayMsMax = Infinity } = search;
+    if (this.#isDirect) return undefined;
     // No connection can succeed in an outage, and the open streams report its end.
     if (this.#isOutage(attempts)) return undefined;
     const dialedAt = Math.max(...targets.map((address) => this.#stateOf(address).dialedAt));

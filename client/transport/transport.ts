@@ -101,6 +101,8 @@ export interface Connection {
 export interface Transport {
   /** True if the transport can reach only one cluster, as in a simulation. The client then does not probe endpoints. */
   readonly isSingleCluster?: boolean;
+  /** @internal @hidden True if no load balancer can hold a connection, so that a deadline needs no fresh one. */
+  readonly isDirect?: boolean;
   /**
    * Returns a new connection to `address` (`host:port`) without doing I/O. Connections do not block each other. With
    * `expectsHeartbeats`, the client detects a dead member itself, so the transport's own checks can be lenient.

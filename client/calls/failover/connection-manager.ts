@@ -51,7 +51,7 @@ export class ConnectionManager {
     this.#options = options;
     this.rotation = options.rotation;
     this.guarded = options.guarded ?? ((connection) => connection);
-    this.policy = new ConnectionPolicy(options.rotation, options.random);
+    this.policy = new ConnectionPolicy(options.rotation, options.random, options.transport.isDirect === true);
     this.#timer = new PatientTimer(options.clock, () => this.#serveAll());
     this.#unaryDials = new UnaryDials(options.clock, (address) =>
       this.#dial({ address, cost: 0, reason: 'call-deadline' }),
