@@ -14,5 +14,7 @@ await createTables(pool);
 
 const client = await connect(process.env['QUORATE_ENDPOINTS'] ?? '127.0.0.1:2379');
 const onError = (error: unknown): void => console.error(`${name} continues after ${String(error)}`);
-await runLedger({ name, client, pool, log: console.log, onError });
+const stopping = new AbortController();
+for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
+await runLedger({ name, client, pool, log: console.log, onError }, stopping.signal);
 await pool.end();

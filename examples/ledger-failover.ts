@@ -22,8 +22,13 @@ async function scenario(cluster: TestCluster): Promise<void> {
   const onError = (error: unknown): void => {
     if (!isLockLost(error) && !['ECONNRESET', 'OUTCOME_UNKNOWN'].includes(Object(error).code)) cluster.fail(error);
   };
-  for (const name of ['a', 'b', 'c'])
-    cluster.spawn(name, (client) => runLedger({ name, client, pool, log: (line) => cluster.note(line), onError }));
+  for (const name of ['a', 'b', 'c']) {
+    cluster.spawn(name, (client) => {
+      const stopping = new AbortController();
+      process.once('SIGTERM', () => stopping.abort());
+      return runLedger({ name, client, pool, log: (line) => cluster.note(line), onError }, stopping.signal);
+    });
+  }
   await cluster.advance(20_000);
 
   await cluster.recover();

@@ -31,21 +31,19 @@ export async function createTables(pool: Pool): Promise<void> {
     CREATE TABLE IF NOT EXISTS statements (id serial PRIMARY KEY, balance int NOT NULL, token bigint NOT NULL)`);
 }
 
-/** Runs until SIGTERM or Ctrl-C, and then finishes its transactions and closes the client. */
-export async function runLedger(ledger: Ledger): Promise<void> {
+/** Runs until `signal` aborts, and then finishes its transactions and closes the client. */
+export async function runLedger(ledger: Ledger, signal: AbortSignal): Promise<void> {
   const { client, onError } = ledger;
-  const stopping = new AbortController();
-  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stopping.abort());
-  const options = { ttl: TTL_MS, signal: stopping.signal };
+  const options = { ttl: TTL_MS, signal };
   const [mutex, election] = [client.mutex('ledger'), client.election('statements')];
 
   async function repeat(task: () => Promise<void>): Promise<void> {
-    while (!stopping.signal.aborted) {
+    while (!signal.aborted) {
       await task().catch((error: unknown) => {
         // CANCELED means that the stop signal arrived while this instance was waiting for its turn.
         if (!isQuorateError(error, 'CANCELED')) onError(error);
       });
-      await pause(stopping.signal);
+      await pause(signal);
     }
   }
 
