@@ -46,6 +46,7 @@ export class Coverage {
   readonly #pairs = new Map<string, Pair>();
   readonly #asyncCalls = new Set<string>();
   #run = 0;
+  #lastSiteRun = -Infinity;
 
   get isEmpty(): boolean {
     return this.#pairs.size === 0;
@@ -80,6 +81,17 @@ export class Coverage {
 
   startRun(): void {
     this.#run += 1;
+  }
+
+  /** True if this run or the previous one has tried a new call of a library, so that more are likely to follow. */
+  get isFindingSites(): boolean {
+    return this.#lastSiteRun >= this.#run - 1;
+  }
+
+  addTry(pair: Pair, step: Step, weight: number): void {
+    if (isUntriedSite(pair, step)) this.#lastSiteRun = this.#run;
+    if (pair.triedSites.size < SITES_MAX) pair.triedSites.add(step.place.librarySite ?? '');
+    pair.tries += weight;
   }
 
   addFirstRead(name: string): void {
@@ -133,11 +145,6 @@ export function costOf({ tries, rank }: Pair): number {
 /** Returns whether `step` is a call of a library, and the pair's fault has so far hit only other calls at its point. */
 export function isUntriedSite({ tries, triedSites }: Pair, { method, place: { librarySite = '' } }: Step): boolean {
   return tries > 0 && method !== undefined && triedSites.size < SITES_MAX && !triedSites.has(librarySite);
-}
-
-export function addTry(pair: Pair, { place: { librarySite = '' } }: Step, weight: number): void {
-  pair.tries += weight;
-  if (pair.triedSites.size < SITES_MAX) pair.triedSites.add(librarySite);
 }
 
 function newPair(point: string, kind: Kind, step: Step): Pair {

@@ -11,7 +11,7 @@ import type { Step } from '../steps/process-steps.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
 import { DEPLOY_KINDS, type PlannedFault, type Kind } from './faults.js';
 import { Coincidences, FirstReads } from './coincidences.js';
-import { addTry, type Coverage, costOf, isUntriedSite, type Pair } from './coverage.js';
+import { type Coverage, costOf, isUntriedSite, type Pair } from './coverage.js';
 import type { ClientStep, FaultPlan, Injector } from './injector.js';
 import { type EventScope, randomPlan } from './random-plan.js';
 import { Takeover } from './takeover.js';
@@ -159,7 +159,7 @@ class StepPlanner {
     // less because it stands for several places, and a failed call because its effect depends on the visit.
     const weight = (this.#faults === 0 && step.kind !== 'reply' ? 1 : 0.5) * (pair.kind === 'failCall' ? 0.5 : 1);
     // No process can take over from the only instance, so its kills are repeated more often than its pauses.
-    addTry(pair, step, pair.kind === 'pauseClient' && cluster.instances.size === 1 ? weight * 3 : weight);
+    coverage.addTry(pair, step, pair.kind === 'pauseClient' && cluster.instances.size === 1 ? weight * 3 : weight);
     this.#faults += 1;
     this.#lowestCost = coverage.lowestCost();
     this.#repetitions.clear();
@@ -169,6 +169,8 @@ class StepPlanner {
   #isDue(pair: Pair, step: Step, repetitions: number): boolean {
     if (this.#triesSites && isUntriedSite(pair, step)) return this.#faults < FAULTS_MAX.untried;
     const isUntried = pair.tries === 0;
+    // A repeated fault would often end a library's work before its later calls.
+    if (!isUntried && this.#triesSites && this.#options.coverage.isFindingSites) return false;
     if (this.#faults >= (isUntried ? FAULTS_MAX.untried : FAULTS_MAX.any)) return false;
     if (this.#mode === 'random') return isUntried && (this.#options.coverage.isRare(pair) || pair.runs >= PASSED_RUNS);
     const skips = this.#skips.get(pair) ?? this.#drawSkips(pair);
