@@ -18,7 +18,7 @@ import { streamOf, withSeededIds } from './virtual/draws.js';
 import { clockOf, type SimProcess } from './virtual/process.js';
 
 export interface ClientProcessDeps
-  extends Pick<ClientTransportDeps, 'process' | 'memberAt' | 'isCutOff' | 'listenerFor'> {
+  extends Pick<ClientTransportDeps, 'process' | 'isExplored' | 'memberAt' | 'isCutOff' | 'listenerFor'> {
   /** Seeds the random numbers of this process. */
   readonly seed: number;
   /** True for a process from `spawn`, whose calls the test does not await itself. */

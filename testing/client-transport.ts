@@ -22,6 +22,8 @@ export interface ClientTransportDeps {
   readonly time: VirtualTime;
   readonly process: SimProcess;
   readonly random: Random;
+  /** True in a run of `explore`. */
+  readonly isExplored: boolean;
   /** Returns the member at `address`, or undefined if it is down. */
   readonly memberAt: (
     address: string,
@@ -40,8 +42,7 @@ const TIMED_OUT: CallStatus = { name: 'DEADLINE_EXCEEDED', text: 'the deadline p
 
 export class ClientTransport implements Transport {
   readonly isSingleCluster = true;
-  /** Dials before a deadline would change the runs of the seeds and replays that applications have recorded. */
-  readonly isDirect = true;
+  readonly isDirect: boolean;
   /** If set, the next reply to a request is lost, and this function is called. */
   onReplyLost: (() => void) | undefined;
   readonly #deps: ClientTransportDeps;
@@ -51,6 +52,8 @@ export class ClientTransport implements Transport {
 
   constructor(deps: ClientTransportDeps) {
     this.#deps = deps;
+    // Dials before a deadline would change the runs of the seeds and replays that applications have recorded.
+    this.isDirect = deps.isExplored;
   }
 
   connect(address: string): Connection {

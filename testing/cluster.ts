@@ -433,6 +433,7 @@ export class VirtualCluster implements TestCluster {
       fail: (error) => this.fail(error),
       onStep: onStep && ((step) => void (process.isReplaced || onStep(name, step))),
       process: this.#newProcess(scope && ((callback) => scope.enter(process, callback))),
+      isExplored: onEvent !== undefined,
       listenerFor: (address) =>
         onEvent &&
         ((event) => void (isShadowed() || onEvent({ ...event, client: name, member: memberAt(address)?.name ?? '' }))),
