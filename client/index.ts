@@ -94,12 +94,11 @@ export type {
   CampaignOptions,
   Election,
   FullElection,
-  FullTerm,
   Leader,
   LeadOptions,
   Observation,
-  Term,
 } from './recipes/locks/election.js';
+export type { FullTerm, Term } from './recipes/locks/term.js';
 export type { Grant, GrantState } from './recipes/locks/grant.js';
 export type { GrantEvent, GrantKind, GrantTrace } from './recipes/locks/grant-trace.js';
 export type { Config, ConfigChange, ConfigOptions } from './recipes/data/config.js';

@@ -12,8 +12,12 @@ export function checkObject(rule: string, value: unknown): void {
 }
 
 /** Recognizes an object by one of its methods, so that fakes and other copies of this package pass. */
+export function hasMethod(value: unknown, method: string): boolean {
+  return typeof Reflect.get(Object(value) as object, method) === 'function';
+}
+
 export function checkMethod(rule: string, value: unknown, method: string): void {
-  if (typeof Reflect.get(Object(value) as object, method) !== 'function') throw wrongType(rule, value);
+  if (!hasMethod(value, method)) throw wrongType(rule, value);
 }
 
 /** Returns whether `value` can be options: an object, but no array, promise, URL or other built-in. */

@@ -1,7 +1,7 @@
 /** Notices when an instance checks a lock, by wrapping methods of the SDK. Production code thus pays nothing for it. */
 import { Lease } from '../../client/api/lease.js';
 import { CronRun } from '../../client/recipes/cron/run.js';
-import { Term } from '../../client/recipes/locks/election.js';
+import { Term } from '../../client/recipes/locks/term.js';
 import { Grant } from '../../client/recipes/locks/grant.js';
 import { Assignment } from '../../client/recipes/partitions/assignment.js';
 import { currentInstance } from '../globals/instance.js';

@@ -1,3 +1,4 @@
+import { hasMethod, wrongType } from '../../core/argument-types.js';
 import { type ErrorFacts, invalidArgument, QuorateError } from '../../core/quorate-error.js';
 
 /** The part of a held lock that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
@@ -39,17 +40,6 @@ export function assertClaim(claim: Claim): void {
   if (!Number.isSafeInteger(grant.token) || grant.token <= 0) {
     throw invalidArgument('a fencing token must be a positive integer');
   }
-}
-
-export function hasMethod(value: unknown, name: string): boolean {
-  return typeof Reflect.get(Object(value), name) === 'function';
-}
-
-/** Returns INVALID_ARGUMENT with the type of `value`. The value itself could be a URL with a password. */
-export function wrongType(rule: string, value: unknown): QuorateError {
-  if (value === undefined || value === null) return invalidArgument(`${rule}, not ${value}`);
-  if (value instanceof Promise) return invalidArgument(`${rule}, not a promise`);
-  return invalidArgument(`${rule}, not ${typeof value === 'object' ? 'this object' : `a ${typeof value}`}`);
 }
 
 const TOKENS_BEGAN_AGAIN =

@@ -1,8 +1,9 @@
 /** Sends and checks fencing tokens over HTTP, in the header `Fencing-Token: NAME;TOKEN`. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import { hasMethod, wrongType } from '../../core/argument-types.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { assertClaim, type Claim, hasMethod, wrongType } from './claim.js';
+import { assertClaim, type Claim } from './claim.js';
 
 const HEADER = 'Fencing-Token';
 
@@ -77,7 +78,6 @@ const claims = new WeakMap<IncomingMessage, Claim>();
 export function fenceRequests(
   options: FenceOptions,
 ): (request: IncomingMessage, response: ServerResponse, next: (error?: unknown) => void) => void {
-  if (Object(options) !== options) throw wrongType('fenceRequests needs the options { name, claim }', options);
   const pass = async (request: IncomingMessage): Promise<void> => {
     const name = typeof options.name === 'string' ? options.name : options.name(request);
     const claim = claimOf(request.headers, name);
@@ -87,6 +87,7 @@ export function fenceRequests(
   return (request, response, next) => {
     if (typeof next !== 'function') throw wrongType('the middleware of fenceRequests needs a next function', next);
     // These are errors of the service, so the response must not be 400.
+    if (Object(options) !== options) return next(wrongType('fenceRequests needs the options { name, claim }', options));
     if (typeof options.name !== 'string' && !hasMethod(options, 'name'))
       return next(wrongType('the name of fenceRequests must be a string or a function', options.name));
     if (!hasMethod(options, 'claim'))

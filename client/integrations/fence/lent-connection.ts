@@ -1,6 +1,6 @@
 /** Wraps the connection that the callback of `fenced` receives, to confine it to the fenced transaction. */
+import { hasMethod } from '../../core/argument-types.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
-import { hasMethod } from './claim.js';
 import type { LossWatch } from './loss-watch.js';
 
 const senders: ReadonlySet<string | symbol> = new Set(['query', 'execute', 'prepare']);

@@ -1,7 +1,8 @@
 /** A sink for `client.feed` that stores the cursor in the same PostgreSQL transaction as the effects of each batch. */
+import { hasMethod, wrongType } from '../../core/argument-types.js';
 import { propertyOf, QuorateError } from '../../core/quorate-error.js';
 import type { FeedBatch, FeedSink } from '../../recipes/feed/feed.js';
-import { type Claim, type FencingGrant, hasMethod, wrongType } from './claim.js';
+import type { Claim, FencingGrant } from './claim.js';
 import { createPgTables, type PgConnection, type PgConnectionOf, type PgPool } from './postgres.js';
 import { fenced } from './sql.js';
 import { checkTransactionOptions, type FencedTransactionOptions } from './sql-transaction.js';

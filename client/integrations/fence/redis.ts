@@ -1,7 +1,8 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
+import { hasMethod, wrongType } from '../../core/argument-types.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
-import { assertClaim, type Claim, fencedOff, hasMethod, outcomeUnknown, wrongType } from './claim.js';
+import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import {
   evaluate,
   isCluster,

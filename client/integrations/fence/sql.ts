@@ -2,10 +2,11 @@
  * SQL transactions guarded by a lock. Each stores its fencing token before it reads, so no earlier lock holder can
  * change what it has read.
  */
+import { hasMethod, wrongType } from '../../core/argument-types.js';
 import { holderOf } from '../../core/holder.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
-import { assertClaim, type Claim, hasMethod, wrongType } from './claim.js';
+import { assertClaim, type Claim } from './claim.js';
 import { LossWatch } from './loss-watch.js';
 import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.js';
 import { createPgTables, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';

@@ -3,7 +3,7 @@ import { pause } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
-import type { Term } from '../../recipes/locks/election.js';
+import type { Term } from '../../recipes/locks/term.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
 import type { Job } from './find-jobs.js';
 

@@ -1,0 +1,143 @@
+import { ownCopy } from '#common/own-copy.js';
+import type { Op } from '../../api/txn.js';
+import type { Caller, CallOptions } from '../../calls/caller.js';
+import { defineHolder, holderOf } from '../../core/holder.js';
+import { stillHeld } from '../../core/lock-loss.js';
+import { printAsJson } from '../../lib/printing.js';
+import { onAbort } from '../../lib/on-abort.js';
+import { checkBytesOfAnyRealm } from '../../api/requests.js';
+import { type Bytes, bufferFrom } from '../../wire/bytes.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import type { Guard } from '../../wire/txn-wire.js';
+import type { Grant, GrantState } from './grant.js';
+
+/** One period of leadership, which is unrelated to Raft terms. The client's terms have the type {@link FullTerm}. */
+export class Term {
+  readonly #grant: Grant;
+  /** Only the term of a callback has a `signal` that can abort before the loss. */
+  readonly #ending: AbortController | undefined;
+  #isStopped = false;
+
+  /** @internal */
+  constructor(grant: Grant, { hasCallback }: { readonly hasCallback: boolean }) {
+    this.#grant = grant;
+    if (!hasCallback) return;
+    this.#ending = new AbortController();
+    grant.whenLost(() => this.#ending?.abort(grant.signal.reason));
+    onAbort(this.signal, () => this.requestStop(this.signal.reason));
+  }
+
+  /** The fencing token, which is higher than that of every earlier term. */
+  get token(): number {
+    return this.#grant.token;
+  }
+  /**
+   * Aborts with GRANT_LOST when the leadership is lost. In `lead`, it also aborts when the client starts closing,
+   * although the client keeps the leadership until the callback returns or the timeout of `close` passes.
+   */
+  get signal(): AbortSignal {
+    return this.#ending?.signal ?? this.#grant.signal;
+  }
+  /**
+   * Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. Always set;
+   * optional in the published `Term` so that older fakes compile, and required in {@link FullTerm}.
+   */
+  get lostSignal(): AbortSignal {
+    return this.#grant.signal;
+  }
+  /**
+   * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
+   * `lead` aborts. In that case the term lasts until the callback has returned, unless `forceResign` is set.
+   */
+  get stopSignal(): AbortSignal {
+    return this.#grant.stopSignal;
+  }
+  /** See {@link Grant.state}. */
+  get state(): GrantState {
+    return this.#grant.state;
+  }
+  /** See {@link Grant.remainingMs}. */
+  get remainingMs(): number {
+    return this.#grant.remainingMs;
+  }
+  /** The unique ID of this candidacy, in the form that {@link Term.resign} takes as `to`. */
+  get attempt(): string {
+    return this.#grant.attempt;
+  }
+  /** Returns the entry that a key of the `read` option had at the start of this term. See {@link Grant.entry}. */
+  entry(key: Bytes): KeyValue | null {
+    return this.#grant.entry(key);
+  }
+  /** Throws GRANT_LOST or LEASE_AT_RISK unless this candidate still leads. See {@link Grant.assertHeld}. */
+  assertHeld(): void {
+    this.#grant.assertHeld();
+  }
+  /** Waits while the leadership is at risk. See {@link Grant.whenHeld}. */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return this.#grant.whenHeld(options);
+  }
+  /** Publishes a new value to observers. Rejects with GRANT_LOST or GRANT_NOT_FOUND if the term has ended. */
+  proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
+    return this.#grant.proclaim(valueFrom(value), options);
+  }
+  /**
+   * Gives up the leadership, and resolves with false if it was already lost. `to` is the candidacy ID (`attempt`) of
+   * the candidate to lead next; if it is not waiting, the call rejects with GRANT_NOT_FOUND and the term continues.
+   */
+  resign(settings: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
+    const { to = '', ...options } = settings ?? {};
+    return to === '' ? this.#grant.release(options) : this.#grant.handOver(to, options);
+  }
+  /** Returns an operation that resigns together with a transaction's writes. See {@link Grant.releaseOp}. */
+  releaseOp(): Op<undefined> {
+    return this.#grant.releaseOp();
+  }
+  /** @internal @hidden Published by `FullTerm`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.resign();
+  }
+  toJSON(): object {
+    return this.#grant.toJSON();
+  }
+  static {
+    defineHolder(this.prototype, (term) => #grant in term && holderOf(term.#grant));
+    printAsJson(Term);
+  }
+  /** @internal Aborts `stopSignal`. */
+  requestStop(reason: unknown): void {
+    this.#grant.requestStop(reason);
+  }
+  /** @internal Aborts `signal` because the client is closing. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#ending?.abort(stillHeld('the client is closing'));
+  }
+  /** @internal */
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+  /** @internal */
+  onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {
+    this.#grant.onFenced(guards, sender);
+  }
+  /** @internal */
+  get guards(): readonly Guard[] {
+    return this.#grant.guards;
+  }
+}
+
+/** The term that `lead` and `campaign` provide: a {@link Term} with the members that a fake of that type may omit. */
+export interface FullTerm extends Term {
+  /** Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. */
+  readonly lostSignal: AbortSignal;
+  /** Waits while the leadership is at risk. See {@link Grant.whenHeld}. */
+  readonly whenHeld: (options?: CallOptions) => Promise<void>;
+  /** Resigns at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** Checks and copies the value that a leader publishes. */
+export function valueFrom(value: Bytes): Buffer {
+  checkBytesOfAnyRealm('value', value);
+  return ownCopy(bufferFrom(value));
+}
