@@ -26,23 +26,24 @@ describe('explore', () => {
   const awaited = async (pool: PgPool, grant: Grant) => void (await returned(pool, grant));
 
   it.each([
-    ['awaits fenced on pg', awaited, pg],
-    ['returns the promise of fenced on pg', returned, pg],
-    ['awaits fenced on mysql2', awaited, mysql],
-  ])('passes a service that %s, with the assertions of the testing guide', async (_, update, real) => {
+    ['awaits fenced on pg', awaited, pg, 50],
+    ['returns the promise of fenced on pg', returned, pg, 50],
+    ['awaits fenced on mysql2', awaited, mysql, 80],
+  ])('passes a service that %s, with the assertions of the testing guide', async (_, update, real, seeds) => {
     const codes = new Set<string>();
-    const { warnings } = await explore({ ...OPTIONS, seeds: 50, callFailures: true }, async (cluster) => {
+    const { warnings } = await explore({ ...OPTIONS, seeds, deploys: true, callFailures: true }, async (cluster) => {
       const pool = trackCalls(cluster, real as PgPool);
       const run = (name: string) =>
-        finish(cluster, name, (client) =>
-          client
+        finish(cluster, name, (client) => {
+          process.once('SIGTERM', () => void client.close());
+          return client
             .mutex('m')
             .run((grant) => update(pool, grant))
             .catch((error) => {
               codes.add(error.code);
               assertAsInGuide(error);
-            }),
-        );
+            });
+        });
       await Promise.all(['a', 'b'].map(run));
     });
     expect(warnings).toEqual([]);
