@@ -48,6 +48,8 @@ export interface MemberReport {
   readonly failedChecks?: readonly Readonly<Record<'name' | 'problem', string>>[];
   /** How long the oldest disk operation in progress has been pending. 0 if there is none, and up to release 0.4.0. */
   readonly diskWaitMs?: number;
+  /** The Kubernetes node that runs the member. Undefined without the variable `POD_NODE_NAME`, and up to release 0.6.0. */
+  readonly nodeName?: string | undefined;
   readonly dataBytes: number;
   readonly diskFreeBytes: number;
   readonly diskBytes: number;

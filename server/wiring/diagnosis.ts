@@ -18,6 +18,7 @@ export function createDiagnosis(
   isEnablingAuth: () => boolean,
   failedChecks: NodeDiagnosisDeps['failedChecks'],
 ): NodeDiagnosis {
+  const nodeName = process.env['POD_NODE_NAME'];
   const diagnosis = new NodeDiagnosis({
     node,
     clusterId,
@@ -28,7 +29,7 @@ export function createDiagnosis(
     clock,
     logger,
     electionMs: config.electionTimeoutMs,
-    facts: { name: config.name, version: ownVersion(), runtime: process.version, engine },
+    facts: { name: config.name, version: ownVersion(), runtime: process.version, engine, nodeName },
     quotaBytes: config.quotaBackendBytes,
     spaceReport: () => ({
       space: space.uses(),

@@ -6,6 +6,7 @@ import { countWarnings, type Finding, type Level } from './finding.js';
 import { loadFindings } from './load.js';
 import { lockFindings } from './locks.js';
 import { isReachable, leaderOf, type ClusterView } from './cluster-view.js';
+import { placementFindings } from './placement.js';
 import { resourceFindings } from './resources.js';
 import { quorumFindings } from './quorum.js';
 import { workFindings } from './work.js';
@@ -16,7 +17,15 @@ const CONCLUDED_BY_HEADLINE = new Set(['other-cluster', 'no-leader', 'no-space']
 
 /** Returns the findings of all checks, the most severe first. */
 export function runChecks(view: ClusterView): readonly Finding[] {
-  const checks = [clusterFindings, quorumFindings, resourceFindings, loadFindings, lockFindings, workFindings];
+  const checks = [
+    clusterFindings,
+    quorumFindings,
+    resourceFindings,
+    loadFindings,
+    lockFindings,
+    workFindings,
+    placementFindings,
+  ];
   const findings = checks.flatMap((check) => check(view));
   return findings.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level));
 }

@@ -25,6 +25,8 @@ export interface MemberIdentity {
   /** The Node.js version. */
   readonly runtime: string;
   readonly engine: string;
+  /** The Kubernetes node that runs the member. */
+  readonly nodeName?: string | undefined;
 }
 
 export interface PeerView {

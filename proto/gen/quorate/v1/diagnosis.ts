@@ -162,6 +162,8 @@ export interface LookResponse {
     | undefined;
   /** Risks in a setup that works. Unlike `warnings`, they do not fail `doctor --strict`. Empty from releases up to 0.6.0. */
   advisories: Advisory[];
+  /** The Kubernetes node that runs the member. Absent without the variable POD_NODE_NAME, and from releases up to 0.6.0. */
+  nodeName?: string | undefined;
 }
 
 /** A risk that a member has found in its own setup. */
@@ -602,6 +604,7 @@ function createBaseLookResponse(): LookResponse {
     handshakeWaits: undefined,
     loginWaits: undefined,
     advisories: [],
+    nodeName: undefined,
   };
 }
 
@@ -795,6 +798,9 @@ export const LookResponse: MessageFns<LookResponse> = {
     }
     for (const v of message.advisories) {
       Advisory.encode(v!, writer.uint32(370).fork()).join();
+    }
+    if (message.nodeName !== undefined) {
+      writer.uint32(378).string(message.nodeName);
     }
     return writer;
   },
@@ -1156,6 +1162,14 @@ export const LookResponse: MessageFns<LookResponse> = {
             message.advisories.push(Advisory.decode(reader, reader.uint32()));
             continue;
           }
+          case 47: {
+            if (tag !== 378) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1250,6 +1264,7 @@ export const LookResponse: MessageFns<LookResponse> = {
       ? Timings.fromPartial(object.loginWaits)
       : undefined;
     message.advisories = object.advisories?.map((e) => Advisory.fromPartial(e)) || [];
+    message.nodeName = object.nodeName ?? undefined;
     return message;
   },
 };
