@@ -40,8 +40,8 @@ spec:
       hostAliases:
         - ip: 127.0.0.1
           hostnames: [localhost.quorate-headless]
-      # Covers the 5 s preStop sleep and the up to 50 s that a member needs to leave the cluster.
-      terminationGracePeriodSeconds: 60
+      # Covers the 5 s preStop sleep, up to 22 s to move the clients, and up to 50 s to leave the cluster and stop.
+      terminationGracePeriodSeconds: 80
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -51,6 +51,18 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
+      # The scheduler ignores both spread constraints below on nodes without a zone label.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: quorate
+                    app.kubernetes.io/instance: quorate
+                    app.kubernetes.io/component: member
       # Soft constraints, so that three members can still start on a single node.
       topologySpreadConstraints:
         - maxSkew: 1
@@ -94,6 +106,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            - name: POD_NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
             # Settings of quoratectl, for `kubectl exec`.
             - name: QUORATE_ENDPOINTS
               value: http://localhost.quorate-headless:2379

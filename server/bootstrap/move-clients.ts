@@ -10,7 +10,7 @@ import type { Heartbeats } from '../rpc/call/heartbeats.js';
 /** The number of streams that can reconnect together: about 80 clients with a lock and a watch. */
 export const MOVING_STREAMS_MAX = 250;
 /** Below the 30 s after which Kubernetes, by default, follows SIGTERM with SIGKILL. */
-const MOVE_MS_MAX = 22_000;
+export const MOVE_MS_MAX = 22_000;
 /** If no stream leaves for this long, the clients have no other member, as when the whole cluster stops. */
 const NO_PROGRESS_MS = 3_000;
 const POLL_MS = 50;

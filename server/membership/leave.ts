@@ -21,9 +21,7 @@ export interface LeavingDeps {
   readonly logger: Logger;
 }
 
-/**
- * Time limit for leaving. Members leave one at a time, and the manifests in `deploy/` give a pod 55 s after SIGTERM.
- */
+/** Time limit for leaving. Members leave one at a time. The grace period of the pods in `deploy/` must cover it. */
 export const leaveMsMax = 45_000;
 const RETRY_MS = 500;
 /** Attempts to read the StatefulSet's replica count. If all fail, the member stays in the cluster. */

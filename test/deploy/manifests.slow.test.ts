@@ -6,7 +6,10 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
+import { MOVE_MS_MAX } from '../../server/bootstrap/move-clients.js';
 import { exitCodes } from '../../server/host/exit-codes.js';
+import { leaveMsMax } from '../../server/membership/leave.js';
+import { stopTimeoutMs } from '../../server/run.js';
 import { actionlint, requirePeer } from '../harness/etcd.js';
 import { configOf, startedAs, type Variable } from './config-of.js';
 import { brokenRules, type KubernetesObject } from './manifest-rules.js';
@@ -33,6 +36,13 @@ it('the restore pod has the name, volume and initial cluster of the first Statef
   expect(own.containers[0]?.volumeMounts).toEqual(first.containers[0]?.volumeMounts);
   const [restored, member] = [own, first].map(({ containers }) => configOf(...startedAs('quorate-0', containers[0])));
   for (const key of ['name', 'dataDir', 'initialCluster'] as const) expect(restored?.[key]).toEqual(member?.[key]);
+});
+
+it('the grace period of a pod covers the slowest scale-down', async () => {
+  const { spec } = parse(await read('kubernetes/statefulset.yaml')).spec.template;
+  const afterSignalMs =
+    (spec.terminationGracePeriodSeconds - spec.containers[0].lifecycle.preStop.sleep.seconds) * 1_000;
+  expect(afterSignalMs).toBeGreaterThan(MOVE_MS_MAX + leaveMsMax + stopTimeoutMs);
 });
 
 it('the NetworkPolicy admits the restore pod to the peer port', async () => {

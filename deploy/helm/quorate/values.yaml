@@ -105,7 +105,7 @@ updatePartition: 0
 
 nodeSelector: {}
 tolerations: []
-affinity: {}
+affinity: {} # the members prefer separate nodes, unless you set podAntiAffinity or topologySpreadConstraints
 topologySpreadConstraints: [] # empty spreads the pods over nodes and zones where possible
 priorityClassName: ""
 podAnnotations: {} # of the members

@@ -9,6 +9,10 @@
   valueFrom:
     fieldRef:
       fieldPath: metadata.namespace
+- name: POD_NODE_NAME
+  valueFrom:
+    fieldRef:
+      fieldPath: spec.nodeName
 # Settings of quoratectl, for `kubectl exec`.
 - name: QUORATE_ENDPOINTS
   value: {{ include "quorate.clientScheme" . }}://localhost.{{ include "quorate.fullname" . }}-headless:2379

@@ -44,7 +44,13 @@ spec:
       serviceAccountName: {{ include "quorate.fullname" . }}
       automountServiceAccountToken: {{ .Values.leaveOnScaleDown }}
       {{- include "quorate.podSettings" . | nindent 6 }}
-      {{- with .Values.affinity }}
+      {{- $affinity := deepCopy (.Values.affinity | default dict) }}
+      {{- if not (or .Values.topologySpreadConstraints (hasKey $affinity "podAntiAffinity")) }}
+        {{- /* The scheduler ignores both default spread constraints on nodes without a zone label. */}}
+        {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.selector" . | fromYaml)) }}
+        {{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term))) }}
+      {{- end }}
+      {{- with $affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -66,8 +72,8 @@ spec:
       hostAliases:
         - ip: 127.0.0.1
           hostnames: [localhost.{{ include "quorate.fullname" . }}-headless]
-      # Covers the 5 s preStop sleep and the up to 50 s that a member needs to leave the cluster.
-      terminationGracePeriodSeconds: 60
+      # Covers the 5 s preStop sleep, up to 22 s to move the clients, and up to 50 s to leave the cluster and stop.
+      terminationGracePeriodSeconds: 80
       containers:
         - name: quorate
           {{- include "quorate.containerSettings" . | nindent 10 }}

@@ -63,7 +63,11 @@ export function portOf({ ports }: Container, name: string): number {
 }
 
 export function environmentOf({ env }: Container, pod: string): Readonly<Record<string, string>> {
-  const fields: Readonly<Record<string, string>> = { 'metadata.name': pod, 'metadata.namespace': NAMESPACE };
+  const fields: Readonly<Record<string, string>> = {
+    'metadata.name': pod,
+    'metadata.namespace': NAMESPACE,
+    'spec.nodeName': `node-of-${pod}`,
+  };
   return Object.fromEntries(
     env.map(({ name, value, valueFrom }) => {
       const given = value ?? fields[valueFrom?.fieldRef.fieldPath ?? ''];
