@@ -14,7 +14,7 @@ export function guideBlock(name: string, placeholders: Readonly<Record<string, s
   let block = blocks.get(name);
   if (block === undefined) throw new Error(`the guide has no block "${name}"`);
   unused.delete(name);
-  for (const [word, value] of Object.entries({ REGISTRY: 'localhost', NODE: 'node', ...placeholders }))
+  for (const [word, value] of Object.entries({ REGISTRY: 'localhost', ...placeholders }))
     block = block.replaceAll(new RegExp(`\\b${word}\\b`, 'g'), value);
   return block;
 }

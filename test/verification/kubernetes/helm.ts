@@ -5,10 +5,10 @@ import type { Installation } from './installation.js';
 import {
   backUpAndRestore,
   diagnoseFromOutside,
+  expectOneMemberPerNode,
   PODS,
   replaceVolume,
   type Scenario,
-  SMALL_REQUESTS,
 } from './scenario.js';
 
 /** A restarted member must know the leader this soon after its process has started. */
@@ -21,9 +21,9 @@ export const helm: Scenario = {
     { name: 'diagnose from another namespace', run: (each) => diagnoseFromOutside(each) },
     { name: 'scale to 5', run: (each) => scale(each, 5) },
     { name: 'scale to 3', run: (each) => scale(each, 3) },
-    { name: 'rolling update', isTimed: true, run: rollingUpdate },
+    { name: 'rolling update', isSerial: true, run: rollingUpdate },
     { name: 'lost volume', run: (each) => replaceVolume(each, 'quorate-1') },
-    { name: 'drain', run: drain },
+    { name: 'drain', isSerial: true, run: drain },
     { name: 'scale to 0 and back', isOutage: true, run: stopAndResume },
     { name: 'uninstall 5, install 3', isOutage: true, run: reinstall },
     { name: 'backup and restore', isOutage: true, run: restore },
@@ -38,7 +38,7 @@ async function install(installation: Installation): Promise<void> {
     await installation.guide('auth-secret');
     values.push('tls-values', 'auth-values');
   }
-  installation.write('values.yaml', values.map((name) => guideBlock(name)).join('') + SMALL_REQUESTS);
+  installation.write('values.yaml', values.map((name) => guideBlock(name)).join(''));
   await installation.guide('install');
   await installation.expectMembers(3);
   assert.equal((await installation.logged('quorate-0', 'storage engine'))['engine'], 'rocksdb');
@@ -64,13 +64,18 @@ async function rollingUpdate(installation: Installation): Promise<string> {
   return `slowest rejoin ${slowestMs} ms`;
 }
 
-/** The only node has all members, so the disruption budget must stop the drain after one eviction. */
+/** The evicted member moves with its volume to the node of another member. */
 async function drain(installation: Installation): Promise<void> {
-  await assert.rejects(installation.guide('drain', { TIMEOUT: '20s' }), /would violate the pod's disruption budget/);
-  const phases = await installation.shell('kubectl get pods -l app.kubernetes.io/component=member --no-headers');
-  await installation.shell('sleep 2; kubectl uncordon node');
-  assert.equal(phases.match(/1\/1 +Running/g)?.length, 2, phases);
   await installation.expectMembers(3);
+  const node = await installation.nodeOf('quorate-0');
+  await installation.guide('drain', { NODE: node, TIMEOUT: '3m' });
+  await installation.expectMembers(3);
+  await installation.guide('uncordon', { NODE: node });
+  const report = await installation.shell('kubectl exec quorate-0 -- quoratectl doctor -o json');
+  const advice = /kubectl delete pod quorate-\d/.exec(report)?.[0];
+  assert.ok(advice !== undefined, 'doctor reports the shared node');
+  await installation.shell(advice);
+  await expectOneMemberPerNode(installation);
 }
 
 async function stopAndResume(installation: Installation): Promise<void> {

@@ -121,12 +121,16 @@ export class Installation {
     this.workload = await Workload.start(...(await this.connectArguments(serverName)), this.#log);
   }
 
-  /** Returns the ID of each voter by name, as `quorate-0` reports them. */
-  async voters(): Promise<Readonly<Record<string, string>>> {
+  /** Returns the ID of each voter by name, as `pod` reports them. */
+  async voters(pod = 'quorate-0'): Promise<Readonly<Record<string, string>>> {
     const members: readonly { name: string; id: string; isLearner: boolean }[] = JSON.parse(
-      await this.shell('kubectl exec quorate-0 -- quoratectl members ls -o json 2>/dev/null'),
+      await this.shell(`kubectl exec ${pod} -- quoratectl members ls -o json 2>/dev/null`),
     );
     return Object.fromEntries(members.filter(({ isLearner }) => !isLearner).map(({ name, id }) => [name, id]));
+  }
+
+  nodeOf(pod: string): Promise<string> {
+    return this.shell(`kubectl get pod ${pod} -o jsonpath={.spec.nodeName}`);
   }
 
   /** Waits until exactly `count` members' pods exist and are ready, and asserts that they are the voters. */
@@ -154,7 +158,7 @@ export class Installation {
   async delete(): Promise<void> {
     await this.workload?.stop();
     await this.shell('kubectl delete statefulset quorate --ignore-not-found');
-    await this.shell('kubectl delete pods --all --grace-period=1');
+    await this.shell('kubectl delete pods --all --force');
   }
 
   /** Writes the state of the namespace and the logs of its pods to the installation's log. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { freezeLeader } from './freeze.js';
 import { guideBlock } from './guide.js';
 import type { Installation } from './installation.js';
-import { backUpAndRestore, type Scenario } from './scenario.js';
+import { backUpAndRestore, expectOneMemberPerNode, type Scenario } from './scenario.js';
 
 export const kustomize: Scenario = {
   tls: [false, true],
@@ -11,7 +11,8 @@ export const kustomize: Scenario = {
     { name: 'install', run: install },
     { name: 'frozen pod', run: freezeLeader },
     { name: 'restore a local file', isOutage: true, run: restore },
-    { name: 'recover from a single volume', isOutage: true, run: recover },
+    { name: 'recover from one of 3 volumes', isOutage: true, run: (each) => recover(each, each.hasTls ? 0 : 2, 3) },
+    { name: 'recover from one of 5 volumes', isOutage: true, run: (each) => recover(each, each.hasTls ? 1 : 4, 5) },
   ],
 };
 
@@ -20,7 +21,7 @@ async function install(installation: Installation): Promise<void> {
   if (hasTls) await installation.createCertificates(clientNames);
   installation.write('overlay/kustomization.yaml', guideBlock('overlay') + (hasTls ? guideBlock('tls-overlay') : ''));
   await installation.guide('apply');
-  await installation.expectMembers(3);
+  await expectOneMemberPerNode(installation);
   await installation.startWorkload();
 }
 
@@ -32,16 +33,20 @@ async function restore(installation: Installation): Promise<void> {
   );
 }
 
-/** Stops all members, `quorate-0` as the leader so that it has every acknowledged write, and deletes two volumes. */
-async function recover(installation: Installation): Promise<void> {
+/** Stops all members, the survivor as the leader so that it has every acknowledged write, and deletes a majority's volumes. */
+async function recover(installation: Installation, ordinal: number, count: number): Promise<void> {
+  const pod = `quorate-${ordinal}`;
+  const lost = Array.from({ length: (count + 1) / 2 }, (_, index) => `data-quorate-${(ordinal + 1 + index) % count}`);
+  await installation.shell(`kubectl scale statefulset quorate --replicas=${count}`);
+  await installation.expectMembers(count);
   await installation.shell(`
-    kubectl exec quorate-0 -- quoratectl members lead quorate-0
+    kubectl exec ${pod} -- quoratectl members lead ${pod}
     kubectl scale statefulset quorate --replicas=0
-    kubectl wait --for=delete pod/quorate-0 pod/quorate-1 pod/quorate-2 --timeout=2m
-    kubectl delete pvc data-quorate-1 data-quorate-2
-    kubectl scale statefulset quorate --replicas=3
-    kubectl wait --for=create --for=jsonpath={.status.phase}=Running pod/quorate-0 --timeout=2m`);
-  assert.match(await installation.shell('kubectl get pod quorate-0'), /0\/1/);
-  await installation.guide('recover');
-  await installation.expectMembers(3);
+    kubectl wait --for=delete pods --all --timeout=2m
+    kubectl delete pvc ${lost.join(' ')}
+    kubectl scale statefulset quorate --replicas=${count}
+    kubectl wait --for=create --for=jsonpath={.status.phase}=Running pod/${pod} --timeout=2m`);
+  assert.match(await installation.shell(`kubectl get pod ${pod}`), /0\/1/);
+  await installation.guide('recover', { ORDINAL: String(ordinal), COUNT: String(count) });
+  await installation.expectMembers(count);
 }

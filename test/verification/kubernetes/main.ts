@@ -1,7 +1,7 @@
 /**
  * npm run test:kubernetes -- [--only SCENARIO]...
  *
- * Builds the image, starts a one-node Kubernetes cluster and runs suite.ts in it. Exits with 0 on success, 1 if a step
+ * Builds the image, starts a Kubernetes control plane and runs suite.ts beside it. Exits with 0 on success, 1 if a step
  * failed and 2 if the suite cannot run. See README.md in this folder.
  */
 import { spawnSync } from 'node:child_process';
@@ -34,9 +34,9 @@ if (scenarios.includes('released')) {
 }
 
 const suite = [process.execPath, ...process.execArgv, join(import.meta.dirname, 'suite.ts'), ...args];
-const { status } = spawnSync('bash', [join(scripts, 'sandbox.sh'), cache, work, ...suite], {
+const { status } = spawnSync('bash', [join(scripts, 'sandbox.sh'), join(scripts, 'control-plane.sh'), ...suite], {
   stdio: 'inherit',
-  env: { ...process.env, QUORATE_KUBERNETES_WORK: work },
+  env: { ...process.env, QUORATE_KUBERNETES_CACHE: cache, QUORATE_KUBERNETES_WORK: work },
 });
 if (status === 0) rmSync(work, { recursive: true, force: true });
 else console.error(`the logs and volumes are in ${work}`);

@@ -4,7 +4,7 @@ import { ownVersion } from '../../../common/platform/package-root.js';
 
 export const VERSION = ownVersion();
 export const RELEASED = { commit: 'febb792a', version: '0.1.0' } as const;
-export const SCENARIOS = ['helm', 'kustomize', 'released'] as const;
+export const SCENARIOS = ['helm', 'kustomize', 'released', 'nodes'] as const;
 export type ScenarioName = (typeof SCENARIOS)[number];
 
 /** Returns the scenarios that the command line selects. Exits with 2 if it names an unknown one. */

@@ -7,8 +7,8 @@ export interface Step {
   readonly name: string;
   /** The cluster is down during the step, so calls may fail and locks may expire. */
   readonly isOutage?: boolean;
-  /** Whether the step times the startup of members. The installations then take turns, because they share the cores. */
-  readonly isTimed?: boolean;
+  /** Whether the installations take turns, because the step times members on shared cores or changes a node. */
+  readonly isSerial?: boolean;
   /** Resolves with a measurement to print, if it has one. */
   run(installation: Installation): Promise<string | undefined | void>;
 }
@@ -20,8 +20,6 @@ export interface Scenario {
 }
 
 export const PODS = ['quorate-0', 'quorate-1', 'quorate-2'] as const;
-/** Lets ten members fit on a node with two cores. */
-export const SMALL_REQUESTS = 'resources:\n  requests: { cpu: 100m, memory: 256Mi }\n';
 const quoratectl = resolve(import.meta.dirname, '../../../dist/ctl/quoratectl.cjs');
 
 /** Runs `status` and `doctor` from outside the namespace. Both exit with 1 if they take the cluster for broken. */
@@ -32,6 +30,13 @@ export async function diagnoseFromOutside(installation: Installation, overrides 
     node ${quoratectl} status
     node ${quoratectl} doctor`);
   for (const pod of PODS) assert.match(output, new RegExp(`${pod} .*(leader|follower)`));
+}
+
+export async function expectOneMemberPerNode(installation: Installation): Promise<void> {
+  await installation.expectMembers(3);
+  const nodes = await Promise.all(PODS.map((pod) => installation.nodeOf(pod)));
+  assert.equal(new Set(nodes).size, 3, `the members run on ${nodes.join(', ')}`);
+  assert.doesNotMatch(await installation.shell('kubectl exec quorate-0 -- quoratectl doctor -o json'), /shared-node/);
 }
 
 export async function replaceVolume(installation: Installation, pod: string): Promise<void> {

@@ -7,6 +7,8 @@ import { unusedBlocks } from './guide.js';
 import { helm } from './helm.js';
 import { Installation } from './installation.js';
 import { kustomize } from './kustomize.js';
+import { addNode } from './node.js';
+import { nodeFailures } from './node-failures.js';
 import { released } from './released.js';
 import type { Scenario, Step } from './scenario.js';
 import { chosenScenarios, SCENARIOS } from './scenario-names.js';
@@ -22,7 +24,8 @@ const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
 const chosen = chosenScenarios(process.argv.slice(2));
 let [passed, failed] = [0, 0];
 
-for (const name of chosen) await runScenario(name, { helm, kustomize, released }[name]);
+await Promise.all([addNode(), addNode(), addNode()]);
+for (const name of chosen) await runScenario(name, { helm, kustomize, released, nodes: nodeFailures }[name]);
 if (failed === 0 && chosen.length === SCENARIOS.length)
   assert.deepEqual(unusedBlocks(), [], 'blocks that no step runs');
 console.log(`${passed} steps passed, ${failed} failed`);
@@ -32,7 +35,7 @@ async function runScenario(name: string, { tls, steps }: Scenario): Promise<void
   let running = await Promise.all(tls.map((hasTls) => Installation.create(hasTls ? `${name}-tls` : name, hasTls)));
   for (const step of steps) {
     const isIntact: boolean[] = [];
-    for (const group of step.isTimed ? running.map((each) => [each]) : [running])
+    for (const group of step.isSerial ? running.map((each) => [each]) : [running])
       isIntact.push(...(await Promise.all(group.map((each) => runStep(step, each)))));
     await Promise.all(running.filter((_, index) => !isIntact[index]).map((each) => each.delete()));
     running = running.filter((_, index) => isIntact[index]);

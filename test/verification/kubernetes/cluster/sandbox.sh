@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# sandbox.sh CACHE WORK COMMAND...
-# Runs COMMAND beside a one-node Kubernetes cluster, and returns its exit code. The cluster has its own network, mount,
-# PID and cgroup namespaces and no route to the outside, so it changes nothing on the machine and ends with COMMAND.
-# Requires root and cgroup v1. CACHE is the folder of programs.sh and images.sh; logs and volumes go to WORK.
+# sandbox.sh SCRIPT ARGUMENTS...
+# Runs SCRIPT as one machine of the test cluster, and returns its exit code. It has its own network, mount, PID and
+# cgroup namespaces and no route to the outside, so it changes nothing on the host, and its processes end with SCRIPT.
+# Requires root and cgroup v1. If NETWORK_FILE is set, the network namespace is bound to that file.
 set -euo pipefail
 
 if [ ! -d /sys/fs/cgroup/cpuset ]; then
@@ -18,11 +18,11 @@ while read -r _ path type options _; do
   own=$(awk -F: -v name="${path##*/}" '$2 ~ "(^|[,=])" name "(,|$)" || (name == "unified" && $1 == 0) { print $3 }' /proc/self/cgroup)
   groups+=("$path${own%/}/quorate-test-$$")
   mounts+=("${path##*/}:$type:$options")
-done </proc/mounts
+done < <(sort --unique --key=2,3 /proc/mounts) # Inside a sandbox, each hierarchy is mounted twice.
 
 cleanup() {
-  # Killing `unshare` kills the namespace's init process, and with it every process of the cluster.
-  [ -z "${sandbox:-}" ] || kill -KILL "$sandbox" 2>/dev/null || true
+  # Killing `unshare` kills the namespace's init process, and with it every process of the sandbox.
+  [ -z "${sandbox:-}" ] || { kill -KILL "$sandbox" && wait "$sandbox"; } 2>/dev/null || true
   for group in "${groups[@]}"; do
     for _ in {1..100}; do
       [ -d "$group" ] || break
@@ -38,8 +38,8 @@ for group in "${groups[@]}"; do
 done
 (
   for group in "${groups[@]}"; do echo "$BASHPID" >"$group/cgroup.procs"; done
-  CGROUP_MOUNTS=${mounts[*]} exec unshare --net --mount --pid --uts --ipc --cgroup --fork --kill-child --mount-proc \
-    catatonit -- bash "$(dirname "$0")/node.sh" "$@"
+  CGROUP_MOUNTS=${mounts[*]} exec unshare "--net${NETWORK_FILE:+=$NETWORK_FILE}" --mount --pid --uts --ipc --cgroup \
+    --fork --kill-child --mount-proc catatonit -- bash "$@"
 ) <&0 &
 sandbox=$!
 wait "$sandbox"
