@@ -89,10 +89,12 @@ export const show: Command = async (call) => {
     circles: deadlocks,
   }));
   const warnings = deadlocks.map((deadlock) => `possible deadlock: ${deadlockText(deadlock)}`);
+  // Only the text omits the alias of a REST lock, because the number of queues decides the shape of the JSON.
+  const shown = queues.length === 1 ? queues : queues.filter(({ isAlias }) => !isAlias);
   return {
     json: json.length === 1 ? json[0] : json,
     items: json,
-    text: () => [...queues.map((queue) => queueText(queue, renewals)), ...warnings.map(oneLine)].join('\n\n'),
+    text: () => [...shown.map((queue) => queueText(queue, renewals)), ...warnings.map(oneLine)].join('\n\n'),
     raw: () => queues.flatMap(({ granted }) => granted.map(({ token }) => `${token}\n`)).join(''),
     note: isLocal ? await localReadNote(admin, found.member) : undefined,
   };

@@ -136,11 +136,10 @@ export async function findQueues(
   const results = await Promise.all(reads.map((read) => read.catch(ignore('PERMISSION_DENIED'))));
   const found = results.filter((grants) => grants !== undefined);
   const queues = found.flatMap((grants) => grants.queues).filter(isInUse);
-  const listed = queues.filter(isListed);
   // A user with one prefix may read only some of the names. A denial is thrown only if it can hide the lock.
   const isReadableFullName = splitFullName(name, kinds) !== undefined && results.at(-1) !== undefined;
   if (queues.length === 0 && !isReadableFullName) await Promise.all(reads);
-  return { queues: listed.length > 0 ? listed : queues, member: found[0]?.member ?? '' };
+  return { queues, member: found[0]?.member ?? '' };
 }
 
 export const isInUse = ({ granted, waitingCount }: Queue): boolean => granted.length + waitingCount > 0;

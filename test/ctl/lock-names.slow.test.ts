@@ -66,7 +66,10 @@ describe('the lists of locks', () => {
     const { url, clock, ctl, json, screen } = await startTimedMember();
     const { lease = '' } = await post(`${url}/locks/${name}?ttl=5`);
     expect(await json('locks', 'ls')).toMatchObject([{ kind: 'mutex', name }]);
-    const shown = await json('locks', 'show', name);
+    // A name with a slash also selects the alias, and scripts rely on the resulting array.
+    const printed = await json('locks', 'show', name);
+    const [shown] = name.includes('/') ? printed : [printed];
+    expect((await ctl('locks', 'show', name)).output).not.toContain('\n\n');
     expect(shown).toMatchObject({ kind: 'mutex', name });
     expect((await json('leases', 'show', lease)).grants).toEqual([{ kind: 'mutex', name }]);
     const rows = async (view: string, params: object, table: number) =>
