@@ -29,7 +29,7 @@ interface Position {
 
 /** Creates the tables `feed_cursors` and `fences` that {@link postgresSink} needs, unless they exist. */
 export async function createFeedCursors(pool: PgPool): Promise<void> {
-  const isClient = hasMethod(pool, 'escapeLiteral') && !hasMethod(pool, 'release');
+  const isClient = 'escapeLiteral' in Object(pool) && !hasMethod(pool, 'release');
   if (!hasMethod(pool, 'connect') || isClient) throw wrongType('createFeedCursors needs a pool of pg', pool);
   return createPgTables(pool, CREATE);
 }

@@ -54,6 +54,14 @@ describe('quorate/fence', () => {
     await expect(fence.fenced(pool, claim, body, { evictStale: 'no' as never })).rejects.toThrow('boolean, not "no"');
   });
 
+  it('accepts a mock pool that creates each method when it is first read', async () => {
+    const connection = { query: async () => ({ rows: [{}] }), on: body, removeListener: body, release: body };
+    const methods: Record<string | symbol, unknown> = { connect: async () => connection };
+    const mock = new Proxy(methods, { get: (_, name) => (methods[name] ??= body) }) as unknown as typeof pool;
+    await fence.createFeedCursors(mock);
+    await expect(fence.fenced(mock, claim, body)).resolves.toBeUndefined();
+  });
+
   it('mentions in FENCED that tokens can begin again', async () => {
     await expect(fence.fencedRedis(redis, claim, [])).rejects.toThrow(/began again.*quorate dev/);
   });
