@@ -50,6 +50,7 @@ export async function createMysqlFences(pool: MysqlPool): Promise<void> {
 export class MysqlTransaction implements SqlTransaction {
   readonly remedy: string =
     'Find it in information_schema.innodb_trx and KILL it, or set idle_transaction_timeout (MariaDB) or wait_timeout';
+  readonly canClose: boolean = true;
   readonly #connection: MysqlConnection;
   readonly #level: IsolationLevel | undefined;
   #hasAutocommit = true;

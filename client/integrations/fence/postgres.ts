@@ -74,6 +74,11 @@ export class PgTransaction implements SqlTransaction {
     this.#broken ??= error;
   };
 
+  /** Pool wrappers often drop the argument of `release`, and so return a discarded connection to the pool. */
+  get canClose(): boolean {
+    return this.#connection.release.length > 0;
+  }
+
   protected get isBroken(): boolean {
     return this.#broken !== undefined;
   }

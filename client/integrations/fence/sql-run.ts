@@ -44,7 +44,7 @@ export class SqlRun {
       await this.#begin().finally(() => timer.cancel());
       this.#throwIfLost();
       result = await lend(connection, body, this.#loss, () => this.#abort());
-      if (this.#isEnded) this.#throwIfLost();
+      if (this.#isEnded || !transaction.canClose) this.#throwIfLost();
       await transaction.assertOpen();
       assertNotLost(this.#claim.grant);
     } catch (error) {
@@ -72,7 +72,8 @@ export class SqlRun {
       this.#throwIfLost();
       try {
         const claiming = transaction.claim(name, grant.token);
-        if (!(await this.#loss.race(claiming, () => this.#abort(claiming)))) throw fencedOff(this.#claim);
+        const claimed = transaction.canClose ? this.#loss.race(claiming, () => this.#abort(claiming)) : claiming;
+        if (!(await claimed)) throw fencedOff(this.#claim);
         return;
       } catch (error) {
         if (await transaction.unblock?.(error, name, grant.token)) continue;
@@ -88,6 +89,7 @@ export class SqlRun {
    */
   #abort(claiming?: Promise<unknown>): void {
     const transaction = this.#transaction;
+    if (!transaction.canClose) return;
     this.#isEnded = true;
     const rollingBack = transaction.rollback().then(() => 'overtook', ignore);
     // A fake pool may neither queue statements nor close connections, and then its claim still gets the row.

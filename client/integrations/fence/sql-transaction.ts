@@ -35,6 +35,11 @@ export function checkTransactionOptions(method: string, options: FencedTransacti
 export interface SqlTransaction {
   /** The advice in the warning about a blocked claim. */
   readonly remedy: string;
+  /**
+   * Whether `discard` closes the connection. Otherwise the transaction must outlast the callback, whose writes past `tx.query`
+   * would commit on their own after a rollback.
+   */
+  readonly canClose: boolean;
   begin(): Promise<void>;
   /**
    * Stores the token, or returns false if the stored one is higher. On success, the fence's row stays locked until the

@@ -7,17 +7,18 @@ import { createDeferred } from '../../../../common/deferred.js';
 import { startCluster, startWithClients, waitFor } from '../../fixture.js';
 
 /** Like an application's fake, it does not queue statements. The step `blocked` waits for `unblock`. */
-function fakePool(blocked = 'body') {
+function fakePool(blocked = 'body', canDestroy = true) {
   const events: string[] = [];
   const gate = createDeferred<void>();
   const step = async (event: string): Promise<void> => {
     events.push(event);
     if (event === blocked) await gate.promise;
   };
+  const release = (destroy?: boolean): void => void events.push(destroy ? 'destroy' : 'release');
   const connection = {
     on: () => undefined,
     removeListener: () => undefined,
-    release: (destroy?: boolean) => void events.push(destroy ? 'destroy' : 'release'),
+    release: canDestroy ? release : () => release(),
     query: (text: string) => step(/\w+/.exec(text)?.[0] ?? '').then(() => ({ rows: [{}], command: '' })),
   };
   const pool = { connect: () => step('connect').then(() => connection) };
@@ -103,5 +104,19 @@ describe('fenced in an outage', () => {
     await cluster.advance(1);
     expect(pool.later()).toEqual([...before, ...after]);
     expect(warn.mock.calls.join().includes('evictStale: true')).toBe(['BEGIN', 'INSERT'].includes(step));
+  });
+});
+
+describe('fenced on a pool wrapper that drops the argument of release', () => {
+  it.each(['INSERT', 'body', 'UPDATE'])('keeps the transaction and its connection until %s ends', async (step) => {
+    const { cluster, client } = await startWithClients();
+    const pool = fakePool(step, false);
+    void pool.write(await client.mutex('m').acquire());
+    cluster.isolate(client);
+    await cluster.advance(30_000);
+    expect(pool.later()).toEqual([]);
+    pool.unblock();
+    await cluster.advance(1);
+    expect(pool.later()).toEqual(['ROLLBACK', 'release', 'GRANT_LOST']);
   });
 });
