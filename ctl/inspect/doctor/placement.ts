@@ -24,6 +24,6 @@ function sharedNode(node: string, names: readonly string[]): Finding {
     subjects: memberSubjects(...names),
     what: `${names.join(', ')} run on the same node, ${node}`,
     effect: 'the cluster loses its quorum if this node fails',
-    advice: `when another node has room and all members are ready, run \`kubectl delete pod ${shellWord(names.at(-1) ?? '')}\`. If its volume is local to the node, replace the volume too`,
+    advice: `when another node has room and all members are ready, run \`kubectl delete pod ${shellWord(names.at(-1) ?? '')}\`. If its volume is local to the node, follow "Replace a lost volume" in docs/operations/kubernetes.md`,
   };
 }

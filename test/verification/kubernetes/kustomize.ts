@@ -45,7 +45,8 @@ async function recover(installation: Installation, ordinal: number, count: numbe
     kubectl wait --for=delete pods --all --timeout=2m
     kubectl delete pvc ${lost.join(' ')}
     kubectl scale statefulset quorate --replicas=${count}
-    kubectl wait --for=create --for=jsonpath={.status.phase}=Running pod/${pod} --timeout=2m`);
+    kubectl wait --for=create pod/${pod} --timeout=2m
+    kubectl wait --for=jsonpath={.status.phase}=Running pod/${pod} --timeout=2m`);
   assert.match(await installation.shell(`kubectl get pod ${pod}`), /0\/1/);
   await installation.guide('recover', { ORDINAL: String(ordinal), COUNT: String(count) });
   await installation.expectMembers(count);
