@@ -18,7 +18,7 @@ import { Election, type FullElection } from './recipes/locks/election.js';
 import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
 import { CrowdLimits } from './recipes/locks/crowd-limits.js';
 import { Latch } from './recipes/locks/latch.js';
-import { Mirror, MIRROR_OPTIONS, type MirrorOptions } from './recipes/data/mirror.js';
+import { Mirror, type MirrorOptions } from './recipes/data/mirror.js';
 import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/once.js';
 import { OnceResults } from './recipes/data/once-results.js';
 import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/data/rate-limiter.js';
@@ -341,12 +341,10 @@ export class Client implements AsyncDisposable {
     return transact(this.#recipeDeps, run, options);
   }
 
-  /**
-   * Loads the keys under `prefix` into a local map that follows the cluster. Without the schema `options.value`, it
-   * accepts any JSON value. Rejects with MIRROR_TOO_LARGE.
-   */
-  async mirror<Value>(prefix: string, options: Partial<MirrorOptions<Value>> = {}): Promise<Mirror<Value>> {
-    return new Mirror<Value>(this.#recipeDeps, prefix, withDefaultSchema(options, MIRROR_OPTIONS)).start(options);
+  /** Loads the keys under `prefix` into a local map that follows the cluster. Rejects with MIRROR_TOO_LARGE. */
+  async mirror<Value>(prefix: string, options: MirrorOptions<Value>): Promise<Mirror<Value>> {
+    if (options === undefined) throw invalidArgument('client.mirror needs options such as { value: schema }');
+    return new Mirror(this.#recipeDeps, prefix, options).start(options);
   }
 
   /** Loads the value of `key` and keeps it up to date. An invalid value never replaces the last valid one. */
@@ -394,21 +392,15 @@ export class Client implements AsyncDisposable {
     return this.#openWatch(range, options, 'loop');
   }
 
-  /** Returns a typed view of the keys under `prefix`, whose values match the schema `options.value`, or else are plain JSON. */
-  keyspace<Input, Output = Input, Key = string>(
+  /** Returns a typed view of the keys under `prefix`, whose values are validated against the schema `options.value`. */
+  keyspace<Input, Output, Key = string>(
     prefix: string,
-    options: Partial<KeyspaceOptions<Input, Output, Key>> = {},
+    options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
-    const known = { value: true, key: true, codec: true } as const;
-    checkOptions(this.#deps, 'client.keyspace', options, known);
+    if (options === undefined) throw invalidArgument('client.keyspace needs options such as { value: schema }');
+    checkOptions(this.#deps, 'client.keyspace', options, { value: true, key: true, codec: true });
     checkStringName(this.#deps, 'the prefix of a keyspace', prefix);
-    return new Keyspace<Input, Output, Key>(
-      this.kv,
-      this.#watchLoop,
-      prefix,
-      withDefaultSchema(options, known),
-      this.#deps,
-    );
+    return new Keyspace(this.kv, this.#watchLoop, prefix, options, this.#deps);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */

@@ -10,13 +10,13 @@ export function makeStructural(declarations: string): string {
 }
 
 /**
- * Adds overloads to the factories whose options were required in a release, such as `client.queue`. `Parameters` and
+ * Adds overloads to `client.queue`, whose options were required in a release. `Parameters` and
  * mock libraries use the last overload, which is the released signature. A fake's unannotated parameter gets the union of
  * all overloads, so one that no call matches makes it `any` instead of optional.
  */
 export function keepRequiredOptions(declarations: string): string {
   return declarations.replaceAll(
-    /^( +\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n +(?:queue|keyspace|mirror)<.*>\(\w+): string, options\?: Partial<(.*)>(\): .*;)$/gm,
+    /^( +\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n +queue<.*>\(\w+): string, options\?: Partial<(.*)>(\): .*;)$/gm,
     '$&\n$1: never, options: any$3\n$1: string, options: $2$3',
   );
 }
@@ -25,8 +25,10 @@ export function keepRequiredOptions(declarations: string): string {
  * Rewrites the members that released types have gained, so that both an application's older fakes and its calls compile.
  *
  * - A member with the tags `internal` and `hidden` is removed. If it is public, a subtype such as `FullTerm` declares it.
- * - A signature provides such a subtype as `Types[0]`. A call uses the default of `Types`, which has the subtype. Fakes,
+ * - `client.election` returns such a subtype as `Types[0]`. A call uses the default of `Types`, which has the subtype. Fakes,
  *   `Parameters` and `ReturnType` use its constraint, which has the released type.
+ * - `lead` has overloads like those of `keepRequiredOptions`, because another type parameter would prevent a call on a union
+ *   with a fake. The intersection makes TypeScript compare the callback's parameter bivariantly.
  * - A variable can infer the type `FullElection` and later get a fake, so its new methods are optional. They are callable
  *   in strict TypeScript, because inference through a mapped type removes `undefined` and keeps the `?`.
  * - `whenHeld` is a member of the released classes themselves. Only `any` is callable and also accepts the `undefined`
@@ -38,8 +40,10 @@ export function admitOlderFakes(declarations: string): string {
     .replaceAll(/^( +)whenHeld\??\(.*;$/gm, '$1whenHeld?: any;')
     .replace('get lostSignal(): AbortSignal;', 'readonly lostSignal?: AbortSignal;')
     .replace(
-      'lead<Result>(body: (term: FullTerm)',
-      'lead<Result, Types extends [Term] = [FullTerm]>(body: (term: Types[0])',
+      /^( +lead<Result>\(body: )\(term: FullTerm\)(.*)(, options\?: LeadOptions)(\).*;)$/m,
+      ['$1((term: FullTerm)$2) & { length?: number }$3$4', '$1any, options: never$4', '$1(term: Term)$2$3$4'].join(
+        '\n',
+      ),
     )
     .replace(
       'election(name: string): FullElection;',

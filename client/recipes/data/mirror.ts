@@ -46,7 +46,7 @@ type Item<Value> = { readonly bytes: number; readonly modRevision: Revision } & 
 /** The new state of some keys. Undefined stands for a deletion. */
 type Updates<Value> = Map<string, Item<Value> | undefined>;
 
-export const MIRROR_OPTIONS: NamesOf<MirrorOptions<unknown>> = {
+const MIRROR_OPTIONS: NamesOf<MirrorOptions<unknown>> = {
   value: true,
   codec: true,
   maxKeys: true,

@@ -35,24 +35,20 @@ describe('options as the only argument', () => {
   });
 });
 
-describe('a factory without a schema', () => {
+describe('a queue without a schema', () => {
   it('stores and reads plain JSON', async () => {
     const { cluster, client, other } = await startWithClients();
     await client.queue('mail', { maxDepth: 1 }).add({ to: 'ann' });
     const mail = other.queue<{ to: string }>('mail');
     const received = new Promise((resolve) => void mail.process((job) => resolve(job.value.to)));
     expect(await cluster.advanceUntil(received)).toBe('ann');
-    await client.keyspace('users/').put('ann', { age: 3 });
-    expect((await other.kv.get('users/ann'))?.text()).toBe('{"age":3}');
-    expect((await other.mirror('users/')).get('ann')).toEqual({ age: 3 });
   });
 
   it('rejects a value that JSON would change, unless it has a codec', async () => {
     const { client } = await startWithClients();
     await expect(client.queue('q').add({ at: new Date() })).rejects.toThrow('JSON does not preserve the Date');
     const codec = { encode: String, decode: (bytes: Uint8Array) => BigInt(Buffer.from(bytes).toString()) };
-    await client.keyspace('n/', { codec }).put('a', 1n);
-    expect((await client.keyspace('n/', { codec }).get('a'))?.value).toBe(1n);
+    await expect(client.queue('n', { codec }).add(1n)).resolves.toBeDefined();
   });
 
   it.each([z.string(), { schema: z.string() }, { value: undefined }])(

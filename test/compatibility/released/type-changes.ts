@@ -145,10 +145,10 @@ export class TypeChanges {
         [...(symbol?.getMembers().values() ?? [])].find(({ flags }) => flags & SymbolFlags.Constructor),
       );
     for (const kind of hasConstructor ? [SignatureKind.Call, SignatureKind.Construct] : []) {
-      // Overloads are matched by position, so a new one goes last.
+      // Overloads are matched from the end, because `Parameters` and mock libraries use the last one.
       const overloads = checker.getSignaturesOfType(after, kind);
-      for (const [index, old] of checker.getSignaturesOfType(before, kind).entries()) {
-        const now = overloads[index];
+      for (const [index, old] of checker.getSignaturesOfType(before, kind).toReversed().entries()) {
+        const now = overloads.at(-1 - index);
         if (now === undefined) this.#found.add(`${name}: removed signature`);
         else this.#compareSignatures(old, now, use, name);
       }

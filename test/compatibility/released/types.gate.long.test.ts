@@ -56,8 +56,6 @@ const FIRST_ATTEMPTS = `
   export const open = (options: ConnectOptions) => [connect(options), createAdmin({ endpoints: 'a:1', timeout: 1 })];
   await client.queue('mail').add({ to: 'ann' });
   await client.queue<string>('mail', { maxDepth: 1 }).process((job) => job.value.trim());
-  (await client.keyspace<number>('n/').get('a'))?.value.toFixed();
-  (await client.mirror<number>('n/')).get('a')?.toFixed();
   // @ts-expect-error
   client.queue('mail', { depth: 1 });
   // @ts-expect-error
@@ -129,6 +127,8 @@ const ELECTION_FAKES = `
   inferred = { lead: async (body) => body(term), observe };
   export const wrapper: Election = { lead: (body, options) => inferred.lead(body, options), observe };
   export const bound: Election = { lead: inferred.lead.bind(inferred), observe };
+  const solo = { lead: async <R>(body: (own: { token: number }) => R | Promise<R>): Promise<R> => body({ token: 1 }) };
+  export const either: number = await (term.token > 0 ? client.election('e') : solo).lead((own) => own.token);
   export const token: number = await inferred.lead<number>((own: Term) => own.token);
   await inferred.lead((own) => own.lostSignal?.addEventListener('abort', (event) => event.type));`;
 const ELECTION_CALLS = `
