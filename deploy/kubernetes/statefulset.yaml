@@ -106,16 +106,17 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            - name: POD_NODE_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: spec.nodeName
             # Settings of quoratectl, for `kubectl exec`.
             - name: QUORATE_ENDPOINTS
               value: http://localhost.quorate-headless:2379
             # Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
             - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
               value: $(POD_NAMESPACE).svc.cluster.local
+            # Overlays patch the variables by position, so a new one goes last.
+            - name: POD_NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
           ports:
             - name: client
               containerPort: 2379
