@@ -39,6 +39,10 @@ async function recover(installation: Installation, ordinal: number, count: numbe
   const lost = Array.from({ length: (count + 1) / 2 }, (_, index) => `data-quorate-${(ordinal + 1 + index) % count}`);
   await installation.shell(`kubectl scale statefulset quorate --replicas=${count}`);
   await installation.expectMembers(count);
+  const { workload } = installation;
+  assert.ok(workload !== undefined);
+  // The members do not stop at the same instant, so the others could acknowledge a write after the survivor has stopped.
+  workload.isPaused = true;
   await installation.shell(`
     kubectl exec ${pod} -- quoratectl members lead ${pod}
     kubectl scale statefulset quorate --replicas=0
@@ -47,6 +51,7 @@ async function recover(installation: Installation, ordinal: number, count: numbe
     kubectl scale statefulset quorate --replicas=${count}
     kubectl wait --for=create pod/${pod} --timeout=2m
     kubectl wait --for=jsonpath={.status.phase}=Running pod/${pod} --timeout=2m`);
+  workload.isPaused = false;
   assert.match(await installation.shell(`kubectl get pod ${pod}`), /0\/1/);
   await installation.guide('recover', { ORDINAL: String(ordinal), COUNT: String(count) });
   await installation.expectMembers(count);

@@ -29,6 +29,8 @@ export interface WorkloadReport {
 }
 
 export class Workload {
+  /** While true, the clients start no call. */
+  isPaused = false;
   readonly #connect: () => Promise<Client>;
   readonly #holder: Client;
   readonly #rival: Client;
@@ -106,7 +108,7 @@ export class Workload {
 
   async #repeat(pauseMs: number, action: () => Promise<void>): Promise<void> {
     while (!this.#stopping.signal.aborted) {
-      await action().catch((error: unknown) => this.#period.failures.push(String(error)));
+      if (!this.isPaused) await action().catch((error: unknown) => this.#period.failures.push(String(error)));
       await delay(pauseMs);
     }
   }
