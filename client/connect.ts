@@ -87,8 +87,12 @@ export interface InProcessServer {
   readonly done?: Promise<unknown>;
 }
 
+/** @inline */
 type Target = string | readonly string[] | InProcessServer;
-/** Options as the only argument. They are a subtype of `Target`, so that wrappers that take only a `Target` compile. */
+/**
+ * Options as the only argument. They are a subtype of `Target`, so that wrappers that take only a `Target` compile.
+ * @inline
+ */
 type OptionsFirst<Options> = InProcessServer & WithPasswordFile<Options> & { readonly endpoints?: Target | undefined };
 
 function isOptions(target: unknown): target is OptionsFirst<object> {

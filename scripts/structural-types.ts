@@ -41,9 +41,11 @@ export function admitOlderFakes(declarations: string): string {
     .replace('get lostSignal(): AbortSignal;', 'readonly lostSignal?: AbortSignal;')
     .replace(
       /^( +lead<Result>\(body: )\(term: FullTerm\)(.*)(, options\?: LeadOptions)(\).*;)$/m,
-      ['$1((term: FullTerm)$2) & { length?: number }$3$4', '$1any, options: never$4', '$1(term: Term)$2$3$4'].join(
-        '\n',
-      ),
+      [
+        '$1((term: FullTerm)$2) & { length?: number }$3$4',
+        '$1any, options: never$4',
+        "$1(term: import('./term.js').Term)$2$3$4",
+      ].join('\n'),
     )
     .replace(
       'election(name: string): FullElection;',

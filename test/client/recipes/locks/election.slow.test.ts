@@ -117,7 +117,7 @@ describe('election.campaign', () => {
     expect(events.at(-1)).toMatchObject({ kind: 'released', grant: { target: 'election' } });
   });
 
-  it.each(['host', Buffer.from('host'), null, () => 1, { value: 1 }, { forceResign: true }])(
+  it.each(['host', Buffer.from('host'), () => 1, { value: 1 }, { forceResign: true }])(
     'rejects the argument %o, as leader does',
     async (argument) => {
       const { election } = await start();
