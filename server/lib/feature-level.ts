@@ -29,4 +29,5 @@ export const EARLIER_RELEASES: readonly {
   { version: '0.4', commit: 'bbed14d6', level: 7 },
   { version: '0.5', commit: '260883ee', level: 7 },
   { version: '0.6', commit: '1e92becd', level: 7 },
+  { version: '0.7', commit: '35c4e74e', level: 8 },
 ];

@@ -15,6 +15,7 @@ it.runIf(needsHistory()).each([
   [1, 'bbed14d6'],
   [1, '260883ee'],
   [1, '1e92becd'],
+  [1, '35c4e74e'],
 ] as const)(
   'three members, %i of them of release %s, bootstrap one cluster, which keeps its ID when each changes its release',
   { timeout: 600_000 },

@@ -9,7 +9,13 @@ import { Cluster, type ClusterOptions } from '../../harness/cluster.js';
 import { requirePeer } from '../../harness/etcd.js';
 import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
 
-const COMMITS = { '0.3.0': '4933b45a', '0.4.0': 'bbed14d6', '0.5.0': '260883ee', '0.6.0': '1e92becd' } as const;
+const COMMITS = {
+  '0.3.0': '4933b45a',
+  '0.4.0': 'bbed14d6',
+  '0.5.0': '260883ee',
+  '0.6.0': '1e92becd',
+  '0.7.0': '35c4e74e',
+} as const;
 type Old = keyof typeof COMMITS;
 type Version = Old | 'current';
 

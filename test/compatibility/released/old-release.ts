@@ -19,7 +19,16 @@ const repository = resolve(import.meta.dirname, '../../..');
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate-released');
 
 /** The commit of every release, oldest first. docs/operations/upgrades.md has their version numbers. */
-export const RELEASES = ['ab26b6b', 'febb792a', '66fa5c96', '4933b45a', 'bbed14d6', '260883ee', '1e92becd'] as const;
+export const RELEASES = [
+  'ab26b6b',
+  'febb792a',
+  '66fa5c96',
+  '4933b45a',
+  'bbed14d6',
+  '260883ee',
+  '1e92becd',
+  '35c4e74e',
+] as const;
 export type Release = (typeof RELEASES)[number];
 
 /** Returns whether this clone has the commits of all releases, for `describe.runIf`. */

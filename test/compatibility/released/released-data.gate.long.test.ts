@@ -169,25 +169,46 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       await runProgram(specs, 'read');
     });
 
-    const conflicting = ['other-history'].filter((archive) => existsSync(releasedFile(release, `${archive}.tgz`)));
-    it.for(conflicting)('%s exits with code 15, and opens whole with --force-new-cluster', async (archive) => {
-      const [, , stored] = await unpackMembers(archive, 3, root, release);
-      const spec = { ...(stored as MemberSpec), peerListenUrl: `http://127.0.0.1:${await freePort()}` };
-      const stopped = await startMember('quorate', spec);
-      started.push(stopped);
-      expect(await stopped.exited).toMatchObject({ code: 15 });
-      const forced = await startMember('quorate', spec, ['--force-new-cluster']);
-      started.push(forced);
-      await untilServing(forced, spec.endpoint);
-      const { clusterId, ...content } = await recorded(archive);
-      expect(await contentOf(spec)).toEqual({ ...content, clusterId: expect.not.stringMatching(clusterId) });
+    const ifRecorded = (archive: string) => (existsSync(releasedFile(release, `${archive}.tgz`)) ? [archive] : []);
+
+    it.for(ifRecorded('forced'))('the %s cluster opens with all data, and continues its tokens', async (archive) => {
+      const [spec] = (await unpackMembers(archive, 1, root, release)) as [MemberSpec];
+      await start(spec);
+      const { token, ...content } = await recorded(archive);
+      expect(await contentOf(spec)).toEqual(content);
+      const client = await connect(spec.endpoint, { timeout: 60_000, connectTimeout: 60_000 });
+      const lock = await client.mutex('next').acquire();
+      await client.close();
+      expect(lock.token).toBeGreaterThan(token);
     });
+
+    it.for(ifRecorded('other-history'))(
+      '%s exits with code 15, and opens whole with --force-new-cluster',
+      async (archive) => {
+        const [, , stored] = await unpackMembers(archive, 3, root, release);
+        const spec = { ...(stored as MemberSpec), peerListenUrl: `http://127.0.0.1:${await freePort()}` };
+        const stopped = await startMember('quorate', spec);
+        started.push(stopped);
+        expect(await stopped.exited).toMatchObject({ code: 15 });
+        const forced = await startMember('quorate', spec, ['--force-new-cluster']);
+        started.push(forced);
+        await untilServing(forced, spec.endpoint);
+        const { clusterId, ...content } = await recorded(archive);
+        expect(await contentOf(spec)).toEqual({ ...content, clusterId: expect.not.stringMatching(clusterId) });
+      },
+    );
 
     if (isAbridged) return;
     it("that release's client program writes to a new cluster and reads the data back", async () => {
       const specs = await planMembers(1, root);
       await Promise.all(specs.map((spec) => start(spec)));
       await runProgram(specs, 'write');
+      if (release === '35c4e74e') {
+        // The reader accepts only a history that is compacted, or 20 s older than the member's process.
+        const [spec] = specs as [MemberSpec];
+        const flags = [`--endpoints=${spec.endpoint}`, '--dial-timeout=60s', '--command-timeout=60s'];
+        await run('etcdctl', [...flags, 'compact', String((await contentOf(spec)).revision)]);
+      }
       await runProgram(specs, 'read');
     });
   },

@@ -25,6 +25,7 @@ const PEER_PORTS: Readonly<Record<Release, number>> = {
   bbed14d6: 31_610,
   '260883ee': 31_710,
   '1e92becd': 31_810,
+  '35c4e74e': 31_910,
 };
 
 /** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */
@@ -103,8 +104,16 @@ export async function runReleasedProgram(
   mode: 'write' | 'read' | 'both',
   release: Release = 'ab26b6b',
 ): Promise<string> {
-  const { stdout } = await run(process.execPath, [releasedFile(release, 'program.mjs'), endpoints.join(','), mode], {
+  const running = run(process.execPath, [releasedFile(release, 'program.mjs'), endpoints.join(','), mode], {
     cwd: repository,
+  });
+  if (release === '35c4e74e' && mode === 'write') {
+    // This writer keeps its lock after it has printed the line, and never exits.
+    running.child.stdout?.once('data', () => running.child.kill('SIGKILL'));
+  }
+  const { stdout } = await running.catch((error: { stdout: string }) => {
+    if (running.child.killed) return error;
+    throw error;
   });
   return stdout.trim();
 }

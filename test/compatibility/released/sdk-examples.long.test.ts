@@ -14,6 +14,7 @@ const EXAMPLES_MIN: Readonly<Record<Release, number>> = {
   bbed14d6: 11,
   '260883ee': 6,
   '1e92becd': 1,
+  '35c4e74e': 4,
 };
 
 async function examplesOf(release: Release): Promise<readonly DocBlock[]> {

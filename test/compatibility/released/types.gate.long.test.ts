@@ -231,7 +231,7 @@ beforeAll(() => {
     write('current/older.ts', PROGRAM_OF_0_2),
     write('current/wrappers.ts', WRAPPERS),
     write('current/members.ts', NEWER_MEMBERS),
-    ...[releases.at(-1), 'current'].map((version) => write(`${version}/election-fakes.ts`, ELECTION_FAKES)),
+    ...['1e92becd', 'current'].map((version) => write(`${version}/election-fakes.ts`, ELECTION_FAKES)),
     write('current/election-calls.ts', ELECTION_CALLS),
     ...SAMPLES.flatMap(([text], index) => [
       write(`before${index}.d.ts`, `export ${text.replaceAll(/«.*?»/g, '')}`),
@@ -266,11 +266,7 @@ describe.each(releases)('the types of release %s', (release) => {
 });
 
 it('factories compile without a target or schema, and so do their older fakes', () => {
-  expect(['current/first.ts', `${releases.at(-1)}/factories.ts`, 'current/factories.ts'].map(errorsOf)).toEqual([
-    [],
-    [],
-    [],
-  ]);
+  expect(['current/first.ts', '1e92becd/factories.ts', 'current/factories.ts'].map(errorsOf)).toEqual([[], [], []]);
 });
 
 it('a test of node:test can return the promise of explore, as in 0.2.0', () => {
@@ -285,12 +281,9 @@ it('a call of whenHeld compiles, and so does a fake without that method', () => 
   expect(errorsOf('current/members.ts')).toEqual([]);
 });
 
-it.each([releases.at(-1), 'current'])(
-  'fakes of elections, terms and clients compile with the types of %s',
-  (version) => {
-    expect(errorsOf(`${version}/election-fakes.ts`)).toEqual([]);
-  },
-);
+it.each(['1e92becd', 'current'])('fakes of elections, terms and clients compile with the types of %s', (version) => {
+  expect(errorsOf(`${version}/election-fakes.ts`)).toEqual([]);
+});
 
 it('campaign, leader and the members of their terms have exact types', () => {
   expect(errorsOf('current/election-calls.ts')).toEqual([]);
