@@ -1,6 +1,6 @@
 /** Wraps the connection that the callback of `fenced` receives, to confine it to the fenced transaction. */
 import { hasMethod } from '../../core/argument-types.js';
-import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, propertyOf, QuorateError } from '../../core/quorate-error.js';
 import type { LossWatch } from './loss-watch.js';
 
 const senders: ReadonlySet<string | symbol> = new Set(['query', 'execute', 'prepare']);
@@ -14,24 +14,15 @@ const boundary = /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!\s+
  * - Statements after `body` has settled. Unawaited work can outlive it, as when one branch of `Promise.all` fails.
  * - Beginning or ending a transaction, which would release the lock on the fence's row.
  * - Releasing the connection, after which another pool user's statements would join this transaction.
- * - Statements after the loss of the grant. If `body` still runs when the earlier statements have ended, `abort` is
- *   called. To close the connection sooner would not stop a statement on the server.
+ * - Statements after the loss of the grant. `onLoss` is called if `body` still runs then.
  */
 export async function lend<Connection extends object, Result>(
   connection: Connection,
   body: (lent: Connection) => Promise<Result>,
   loss: LossWatch,
-  abort: () => void,
+  onLoss: () => void,
 ): Promise<Result> {
   let isOver = false;
-  let running = 0;
-  const abortIfIdle = (): void => {
-    if (loss.error !== undefined && running === 0 && !isOver) abort();
-  };
-  const onStatementEnd = (): void => {
-    running -= 1;
-    abortIfIdle();
-  };
   const refusal = (property: string | symbol, statement: unknown): QuorateError | undefined => {
     if (isOver && senders.has(property)) {
       return new QuorateError('CLOSED', {
@@ -52,15 +43,16 @@ export async function lend<Connection extends object, Result>(
           if (property === 'release')
             throw invalidArgument('fenced() returns the connection to the pool: do not release it');
           const error = refusal(property, args[0]);
-          if (error !== undefined) return Promise.reject(error);
-          if (loss.error !== undefined && senders.has(property)) return failStatement(args, loss.error);
+          if (error !== undefined) return failStatement(args, error);
+          if (loss.error !== undefined && senders.has(property)) {
+            const failure = failStatement(args, loss.error);
+            // `fenced` reports the loss too, so a statement that is awaited later must not be an unhandled rejection.
+            failure?.catch(() => undefined);
+            return failure;
+          }
           const answer: unknown = Reflect.apply(value, target, args);
-          if (!senders.has(property) || !(answer instanceof Promise)) return answer;
-          running += 1;
-          answer.then(onStatementEnd, onStatementEnd);
-          // A prepared statement can execute without the connection object, so wrap it in the same guarding Proxy. Any
-          // other result is passed on in a new promise, so that an unhandled rejection is still reported.
-          return property === 'prepare' ? answer.then(guarded) : answer.then();
+          // A prepared statement can execute without the connection object, so it needs the same Proxy.
+          return property === 'prepare' && answer instanceof Promise ? answer.then(guarded) : answer;
         };
       },
     });
@@ -68,7 +60,7 @@ export async function lend<Connection extends object, Result>(
   try {
     const work = Promise.resolve(body(lent)).finally(() => (isOver = true));
     // Recipes rely on the end of a callback to keep its work from running beside its next run.
-    return await loss.race(work, abortIfIdle).catch(() => work);
+    return await loss.race(work, onLoss).catch(() => work);
   } finally {
     isOver = true;
   }
@@ -76,12 +68,10 @@ export async function lend<Connection extends object, Result>(
 
 /** Reports `error` in the way that the caller of a statement expects: by callback, exception (a cursor) or promise. */
 function failStatement(args: readonly unknown[], error: Error): Promise<never> | undefined {
+  const callback = [args.at(-1), propertyOf(args[0], 'callback')].find((value) => typeof value === 'function');
+  if (callback !== undefined) return void Promise.resolve().then(() => callback(error));
   if (hasMethod(args[0], 'submit')) throw error;
-  const callback = args.at(-1);
-  const failure = Promise.reject(error);
-  // `fenced` reports the loss too, so a statement that is awaited later must not be an unhandled rejection.
-  void failure.catch(() => typeof callback === 'function' && callback(error));
-  return typeof callback === 'function' ? undefined : failure;
+  return Promise.reject(error);
 }
 
 /** Returns the SQL of a statement: a string, the `text` of a `pg` query, or the `sql` of a `mysql2` query. */

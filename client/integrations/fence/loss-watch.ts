@@ -3,7 +3,7 @@ import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { FencingGrant } from './claim.js';
 
-/** Detects that a grant is lost for good, so that its transaction can never commit. */
+/** Detects that a grant is permanently lost, so that its transaction can never commit. */
 export class LossWatch {
   /** The error of `assertHeld`, once the loss is known. */
   error: Error | undefined;

@@ -97,6 +97,11 @@ export class MysqlTransaction implements SqlTransaction {
     await this.#connection.query({ sql: 'COMMIT' });
   }
 
+  /** Autocommit stays off, so a later statement only begins another transaction. */
+  unclaim(): Promise<void> {
+    return this.rollback();
+  }
+
   async rollback(): Promise<void> {
     await this.#connection.query({ sql: 'ROLLBACK' });
   }

@@ -21,13 +21,16 @@ const keyOf = (half: 'high' | 'low'): string => `hashtext('${half}/' || 'fences'
 const settingMs = (name: string): string =>
   `nullif(extract(epoch FROM current_setting('${name}')::interval) * 1000, 0)::int`;
 
-/** Publishes the token and shortens `lock_timeout`. OFFSET 0 makes the subquery read the settings before they change. */
+/**
+ * Publishes the token and shortens `lock_timeout`. `$3` is the `query_timeout`. OFFSET 0 makes the subquery read the settings
+ * before they change.
+ */
 const PUBLISH = `
   SELECT pg_advisory_xact_lock_shared(${keyOf('high')}, ($2::bigint >> 31)::int),
     pg_advisory_xact_lock_shared(${keyOf('low')}, ($2::bigint & 2147483647)::int),
     set_config('lock_timeout', least(${EVICT_AFTER_MS}, locks, statements / 2)::text, true),
     least(${EVICT_AFTER_MS}, locks, statements / 2) AS wait, least(locks, statements) AS total, locks AS original
-  FROM (SELECT ${settingMs('lock_timeout')} AS locks, ${settingMs('statement_timeout')} AS statements OFFSET 0) AS settings`;
+  FROM (SELECT ${settingMs('lock_timeout')} AS locks, least(${settingMs('statement_timeout')}, $3::int) AS statements OFFSET 0) AS settings`;
 const RESTORE = "SELECT set_config('lock_timeout', $1, true)";
 
 const FIND_STALE = `
@@ -45,10 +48,13 @@ const FIND_STALE = `
  */
 const EXIT_KEY = "hashtext('quorate fence exit')";
 const EXIT = `SELECT pg_advisory_xact_lock(${EXIT_KEY}, pg_backend_pid())`;
+/** If `$4` is true, the login role sends the signal. A session belongs to that role even after SET ROLE. */
 const EVICT = `
   SELECT 1 WHERE CASE
     WHEN NOT pg_try_advisory_xact_lock(${EXIT_KEY}, $3::int) THEN false
-    WHEN $3::int IN (${FIND_STALE}) THEN pg_terminate_backend($3::int) END`;
+    WHEN $3::int NOT IN (${FIND_STALE}) THEN false
+    WHEN $4::bool AND set_config('role', 'none', true) IS NULL THEN false
+    ELSE pg_terminate_backend($3::int) END`;
 
 /** A transaction that evicts those with lower tokens, and that those with higher tokens can evict. */
 export class EvictingTransaction extends PgTransaction {
@@ -59,7 +65,7 @@ export class EvictingTransaction extends PgTransaction {
   #isPublished = false;
   #waitMs = 0;
   #waitedMs = 0;
-  /** The connection's own `lock_timeout` or `statement_timeout`, which limits the sum of the waits. */
+  /** The connection's own `lock_timeout`, `statement_timeout` or `query_timeout`, which limits the sum of the waits. */
   #totalMs = Infinity;
 
   constructor(connection: PgConnection, level: IsolationLevel | undefined, logger: Logger) {
@@ -70,11 +76,10 @@ export class EvictingTransaction extends PgTransaction {
 
   override async claim(name: string, token: number): Promise<boolean> {
     this.#isPublished = true;
-    const [timeouts] = (await this.#connection.query(PUBLISH, [name, token])).rows;
+    const [timeouts] = (await this.#connection.query(PUBLISH, [name, token, this.queryTimeoutMs ?? null])).rows;
     this.#waitMs = Number(propertyOf(timeouts, 'wait') ?? EVICT_AFTER_MS);
     this.#totalMs = Number(propertyOf(timeouts, 'total') ?? Infinity);
-    // The loss of the lock can roll the transaction back between these statements.
-    if (!this.#isPublished || !(await super.claim(name, token)) || !this.#isPublished) return false;
+    if (!(await super.claim(name, token))) return false;
     await this.#connection.query(RESTORE, [propertyOf(timeouts, 'original') ?? 0]);
     return true;
   }
@@ -91,8 +96,8 @@ export class EvictingTransaction extends PgTransaction {
     return this.#waitedMs < this.#totalMs || (hasEvicted && !isOverdue);
   }
 
-  mayBeEvicted(error: unknown): boolean {
-    return this.isBroken || propertyOf(error, 'code') === ADMIN_SHUTDOWN;
+  override mayFollowLoss(error: unknown): boolean {
+    return this.isBroken || propertyOf(error, 'code') === ADMIN_SHUTDOWN || super.mayFollowLoss(error);
   }
 
   override commit(): Promise<void> {
@@ -106,14 +111,15 @@ export class EvictingTransaction extends PgTransaction {
     await this.#connection.query(`ROLLBACK TO SAVEPOINT quorate_fence; ${EXIT}; ROLLBACK`);
   }
 
-  async #evict(name: string, token: number, pid: number): Promise<boolean> {
+  async #evict(name: string, token: number, pid: number, asLoginRole = false): Promise<boolean> {
     const session = `the PostgreSQL session ${pid}, which had claimed the fence ${JSON.stringify(name)} with a token below ${token}`;
     try {
-      if ((await this.#connection.query(EVICT, [name, token, pid])).rows.length === 0) return false;
+      if ((await this.#connection.query(EVICT, [name, token, pid, asLoginRole])).rows.length === 0) return false;
       this.#logger.warn(`evictStale terminated ${session}`);
       return true;
     } catch (error) {
       if (propertyOf(error, 'code') !== INSUFFICIENT_PRIVILEGE) throw error;
+      if (!asLoginRole) return this.#evict(name, token, pid, true);
       const remedy = 'Use one role for all holders, or grant pg_signal_backend';
       warnOnce(
         this.#logger,

@@ -2,6 +2,7 @@
 import type { Holder } from '../../core/holder.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, messageOf, propertyOf, QuorateError } from '../../core/quorate-error.js';
+import { sqlStateOf } from '../../core/sql-state.js';
 import { warnEveryMinute } from '../../lib/logger.js';
 import { type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import { lend } from './lent-connection.js';
@@ -27,6 +28,7 @@ export class SqlRun {
   readonly #claim: Claim;
   readonly #loss: LossWatch;
   readonly #deps: Holder['deps'];
+  /** Whether the return of the connection to the pool is done or arranged. */
   #isEnded = false;
 
   constructor(transaction: SqlTransaction, claim: Claim, loss: LossWatch, deps: Holder['deps']) {
@@ -41,17 +43,21 @@ export class SqlRun {
     let result: Result;
     try {
       const timer = this.#deps.clock.setTimer(() => this.#warnOfWait(), WARN_AFTER_MS, { unref: true });
-      await this.#begin().finally(() => timer.cancel());
+      const beginning = this.#begin();
+      await this.#loss.race(beginning, () => this.#abandonAfter(beginning)).finally(() => timer.cancel());
       this.#throwIfLost();
-      result = await lend(connection, body, this.#loss, () => this.#abort());
-      if (this.#isEnded || !transaction.canClose) this.#throwIfLost();
+      result = await lend(connection, body, this.#loss, () => void this.#abort());
+      this.#throwIfLost();
       await transaction.assertOpen();
       assertNotLost(this.#claim.grant);
     } catch (error) {
-      const mayBeEvicted = transaction.mayBeEvicted?.(error) === true;
-      if (mayBeEvicted) this.#loss.check();
-      if (!this.#isEnded) await abandon(transaction);
-      throw mayBeEvicted ? (this.#loss.error ?? error) : error;
+      const mayFollowLoss = transaction.mayFollowLoss?.(error) === true;
+      if (mayFollowLoss) this.#loss.check();
+      if (!this.#isEnded) {
+        this.#isEnded = true;
+        await abandon(transaction, error);
+      }
+      throw mayFollowLoss ? (this.#loss.error ?? error) : error;
     }
     await commit(transaction);
     return result;
@@ -71,11 +77,10 @@ export class SqlRun {
       await transaction.begin();
       this.#throwIfLost();
       try {
-        const claiming = transaction.claim(name, grant.token);
-        const claimed = transaction.canClose ? this.#loss.race(claiming, () => this.#abort(claiming)) : claiming;
-        if (!(await claimed)) throw fencedOff(this.#claim);
+        if (!(await transaction.claim(name, grant.token))) throw fencedOff(this.#claim);
         return;
       } catch (error) {
+        this.#throwIfLost();
         if (await transaction.unblock?.(error, name, grant.token)) continue;
         if (!isConflict(error) || conflicts++ === CONFLICTS_MAX) throw error;
         await transaction.rollback();
@@ -84,24 +89,27 @@ export class SqlRun {
   }
 
   /**
-   * Ends the transaction while its claim or callback still runs. The connection is destroyed in the same tick, so that no
-   * statement can follow the ROLLBACK, and the pool cannot hand the connection on.
+   * Keeps the connection checked out until its claim has ended. The database keeps a blocked session even after a
+   * disconnect, so a replacement would exceed the size of the pool.
    */
-  #abort(claiming?: Promise<unknown>): void {
-    const transaction = this.#transaction;
-    if (!transaction.canClose) return;
+  #abandonAfter(beginning: Promise<void>): void {
     this.#isEnded = true;
-    const rollingBack = transaction.rollback().then(() => 'overtook', ignore);
-    // A fake pool may neither queue statements nor close connections, and then its claim still gets the row.
-    if (claiming !== undefined)
-      Promise.race([claiming, rollingBack])
-        .then((first) => (first === 'overtook' ? claiming.then(() => transaction.rollback()) : undefined))
-        .catch(ignore);
+    beginning.finally(() => abandon(this.#transaction)).catch(ignore);
+  }
+
+  /**
+   * Frees the fence while the callback still runs, and the pool's slot if the connection can be closed. The driver sends
+   * `unclaim` after all earlier statements, cursors and streams, so its response proves that the connection is idle.
+   */
+  async #abort(): Promise<void> {
+    const transaction = this.#transaction;
     try {
+      await transaction.unclaim();
+      if (this.#isEnded || !transaction.canClose) return;
+      this.#isEnded = true;
       transaction.discard();
     } catch (error) {
-      // This runs in an abort listener, where an exception would end the process.
-      this.#deps.logger.warn('fenced could not close the connection of a lost lock', error);
+      this.#deps.logger.debug('fenced could not end the transaction of a lost lock before its callback', error);
     }
   }
 
@@ -117,16 +125,16 @@ export class SqlRun {
   }
 }
 
-/** Rolls back and releases the connection. If the ROLLBACK fails, destroys the connection, which also rolls back. */
-async function abandon(transaction: SqlTransaction): Promise<void> {
+/** Rolls back and releases the connection. If the ROLLBACK fails, discards the connection. */
+async function abandon(transaction: SqlTransaction, cause?: unknown): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(reject, ROLLBACK_MS);
+    timer = setTimeout(() => reject(cause), ROLLBACK_MS);
   });
   try {
     await Promise.race([transaction.rollback(), late]);
-  } catch {
-    return transaction.discard();
+  } catch (error) {
+    return transaction.discard(error);
   } finally {
     clearTimeout(timer);
   }
@@ -137,7 +145,8 @@ async function commit(transaction: SqlTransaction): Promise<void> {
   try {
     await transaction.commit();
   } catch (error) {
-    transaction.discard();
+    if (isQuorateError(error) || provesRollback(error)) await abandon(transaction);
+    else transaction.discard(error);
     if (isQuorateError(error)) throw error;
     if (provesRollback(error)) throw new QuorateError('ROLLED_BACK', { detail: messageOf(error), cause: error });
     throw outcomeUnknown(`COMMIT: ${messageOf(error)}`, { cause: error });
@@ -157,10 +166,4 @@ function provesRollback(error: unknown): boolean {
 /** Returns whether the database aborted the transaction because of a serialization conflict or a deadlock. */
 function isConflict(error: unknown): boolean {
   return ['40001', '40P01'].includes(sqlStateOf(error)) || propertyOf(error, 'errno') === RECORD_CHANGED;
-}
-
-/** Returns an error's SQLSTATE, or '' if it has no code. `mysql2` stores it in `sqlState`, and `pg` in `code`. */
-function sqlStateOf(error: unknown): string {
-  const state = propertyOf(error, 'sqlState') ?? propertyOf(error, 'code');
-  return typeof state === 'string' ? state : '';
 }

@@ -35,10 +35,7 @@ export function checkTransactionOptions(method: string, options: FencedTransacti
 export interface SqlTransaction {
   /** The advice in the warning about a blocked claim. */
   readonly remedy: string;
-  /**
-   * Whether `discard` closes the connection. Otherwise the transaction must outlast the callback, whose writes past `tx.query`
-   * would commit on their own after a rollback.
-   */
+  /** Whether `discard` certainly closes the connection. */
   readonly canClose: boolean;
   begin(): Promise<void>;
   /**
@@ -48,16 +45,21 @@ export interface SqlTransaction {
   claim(name: string, token: number): Promise<boolean>;
   /** Handles an error of `claim`. Returns true if it has rolled back, and the caller should begin again. */
   unblock?(error: unknown, name: string, token: number): Promise<boolean>;
-  /** Returns whether a newer holder may have caused `error` by terminating the session. */
-  mayBeEvicted?(error: unknown): boolean;
+  /**
+   * Undoes the claim and all writes, so that the next holder can claim. Later statements on the connection commit nothing,
+   * even if they bypass `tx`.
+   */
+  unclaim(): Promise<void>;
+  /** Returns whether the loss of the grant may have caused `error`: through `unclaim`, `discard` or an eviction. */
+  mayFollowLoss?(error: unknown): boolean;
   /** Throws if the transaction has ended, and so lost the fence's row lock. A driver may leave this to `commit`. */
   assertOpen(): Promise<void>;
   commit(): Promise<void>;
   rollback(): Promise<void>;
   /** Returns the connection to the pool. */
   release(): void | Promise<void>;
-  /** Destroys the connection, for when its state is unknown. */
-  discard(): void;
+  /** Gives up a connection whose transaction may be open, after the error `cause`. */
+  discard(cause?: unknown): void;
 }
 
 /** Returns the error for a transaction that ended inside the user's callback and so lost the fence's row lock. */

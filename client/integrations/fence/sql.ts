@@ -28,7 +28,7 @@ export async function createFences(pool: SqlPool): Promise<void> {
  * holder's transaction waits until this one ends. `body` must send all reads and writes through `tx`, await them, and
  * neither commit nor roll back. Call {@link createFences} once beforehand.
  *
- * If the grant is lost, the transaction ends without waiting for `body`, and `tx` rejects further statements. The call
+ * If the grant is lost, the claim and all writes roll back without waiting for `body`, and `tx` rejects further statements. The call
  * still settles only after `body`. A paused process cannot end its transaction: see the option `evictStale`.
  *
  * Errors from `body` or from the database before the COMMIT are rethrown after a rollback. The call also rejects with:
@@ -101,7 +101,7 @@ function checkOut<Connection extends { release(): void }>(
 function assertPool(pool: SqlPool): void {
   const rule = 'a fence needs a pool of pg or of mysql2/promise';
   if (!hasMethod(pool, 'connect') && !hasMethod(pool, 'getConnection')) throw wrongType(rule, pool);
-  const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool || 'sendCommand' in pool;
+  const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool;
   const takesCallbacks = 'getConnection' in pool && 'promise' in pool;
   if (isConnection || takesCallbacks) throw invalidArgument(rule);
 }

@@ -200,12 +200,12 @@ describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () =>
       error: failure({ code: 'ER_LOCK_DEADLOCK', sqlState: '40001' }),
       code: 'ROLLED_BACK',
     },
-  ])('maps a COMMIT that fails with $name to the error $code, and closes the connection', async ({ error, code }) => {
+  ])('maps a COMMIT that fails with $name to the error $code, and ends the transaction', async ({ error, code }) => {
     const trace = new Trace('COMMIT', error);
     const outcome = code === 'ROLLED_BACK' ? 'notApplied' : 'unknown';
     const late = fenced(new PgFake(trace), trace.claim(), body(trace));
     await expect(late).rejects.toMatchObject({ code, outcome, retryable: false, cause: error });
-    expect(trace.events.at(-1)).toBe('destroy');
+    expect(trace.events.slice(-2)).toEqual(['ROLLBACK', code === 'ROLLED_BACK' ? 'release' : 'destroy']);
   });
 
   it.each([

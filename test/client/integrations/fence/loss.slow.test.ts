@@ -6,8 +6,8 @@ import { silentLogger } from '../../../../client/lib/logger.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import { startCluster, startWithClients, waitFor } from '../../fixture.js';
 
-/** Like an application's fake, it does not queue statements. The step `blocked` waits for `unblock`. */
-function fakePool(blocked = 'body', canDestroy = true) {
+/** Queues statements as `pg` does. The step `blocked` waits for `unblock`. */
+function fakePool(blocked = 'body', canEnd = true) {
   const events: string[] = [];
   const gate = createDeferred<void>();
   const step = async (event: string): Promise<void> => {
@@ -15,11 +15,16 @@ function fakePool(blocked = 'body', canDestroy = true) {
     if (event === blocked) await gate.promise;
   };
   const release = (destroy?: boolean): void => void events.push(destroy ? 'destroy' : 'release');
+  let queue = Promise.resolve();
   const connection = {
     on: () => undefined,
     removeListener: () => undefined,
-    release: canDestroy ? release : () => release(),
-    query: (text: string) => step(/\w+/.exec(text)?.[0] ?? '').then(() => ({ rows: [{}], command: '' })),
+    release,
+    ...(canEnd && { end: () => undefined }),
+    query(text: string) {
+      queue = queue.then(() => step(/\w+( TO)?/.exec(text)?.[0] ?? ''));
+      return queue.then(() => ({ rows: [{}], command: '' }));
+    },
   };
   const pool = { connect: () => step('connect').then(() => connection) };
   const write = (grant: FencingGrant): Promise<unknown> =>
@@ -61,10 +66,10 @@ describe.each(Object.entries(HOLDERS))('fenced with a %s', (_kind, hold) => {
     const { cluster, client, pool } = await enter();
     cluster.isolate(client);
     await cluster.advance(30_000);
-    expect(pool.later()).toEqual(['ROLLBACK', 'destroy']);
+    expect(pool.later()).toEqual(['ROLLBACK TO', 'destroy']);
     pool.unblock();
     await cluster.advance(1);
-    expect(pool.later()).toEqual(['ROLLBACK', 'destroy', 'GRANT_LOST']);
+    expect(pool.later()).toEqual(['ROLLBACK TO', 'destroy', 'GRANT_LOST']);
   });
 
   it('commits while the client closes', async () => {
@@ -79,16 +84,16 @@ describe.each(Object.entries(HOLDERS))('fenced with a %s', (_kind, hold) => {
   it('rolls back if the timeout of close passes', async () => {
     const { cluster, client, pool } = await enter();
     await cluster.advanceUntil(client.close({ timeout: 1_000 }));
-    expect(pool.later()).toEqual(['ROLLBACK', 'destroy']);
+    expect(pool.later()).toEqual(['ROLLBACK TO', 'destroy']);
   });
 });
 
 describe('fenced in an outage', () => {
   it.each([
     { step: 'connect', outageGrace: 0, before: ['GRANT_LOST'], after: ['release'] },
-    { step: 'BEGIN', outageGrace: 0, before: [], after: ['ROLLBACK', 'release', 'GRANT_LOST'] },
-    { step: 'INSERT', outageGrace: 0, before: ['ROLLBACK', 'destroy', 'GRANT_LOST'], after: ['ROLLBACK'] },
-    { step: 'UPDATE', outageGrace: 0, before: [], after: ['ROLLBACK', 'destroy', 'GRANT_LOST'] },
+    { step: 'BEGIN', outageGrace: 0, before: ['GRANT_LOST'], after: ['ROLLBACK', 'release'] },
+    { step: 'INSERT', outageGrace: 0, before: ['GRANT_LOST'], after: ['ROLLBACK', 'release'] },
+    { step: 'UPDATE', outageGrace: 0, before: [], after: ['ROLLBACK TO', 'destroy', 'GRANT_LOST'] },
     { step: 'RELEASE', outageGrace: 0, before: [], after: ['release', 'committed'] },
     { step: 'body', outageGrace: 60_000, before: [], after: ['UPDATE', 'RELEASE', 'release', 'committed'] },
   ])('ends once if $step is slow, with outageGrace $outageGrace', async ({ step, outageGrace, before, after }) => {
@@ -107,16 +112,16 @@ describe('fenced in an outage', () => {
   });
 });
 
-describe('fenced on a pool wrapper that drops the argument of release', () => {
-  it.each(['INSERT', 'body', 'UPDATE'])('keeps the transaction and its connection until %s ends', async (step) => {
+describe('fenced on a connection without end', () => {
+  it('frees the fence at the loss, and keeps the transaction open until the callback ends', async () => {
     const { cluster, client } = await startWithClients();
-    const pool = fakePool(step, false);
+    const pool = fakePool('body', false);
     void pool.write(await client.mutex('m').acquire());
     cluster.isolate(client);
     await cluster.advance(30_000);
-    expect(pool.later()).toEqual([]);
+    expect(pool.later()).toEqual(['ROLLBACK TO']);
     pool.unblock();
     await cluster.advance(1);
-    expect(pool.later()).toEqual(['ROLLBACK', 'release', 'GRANT_LOST']);
+    expect(pool.later()).toEqual(['ROLLBACK TO', 'ROLLBACK', 'release', 'GRANT_LOST']);
   });
 });

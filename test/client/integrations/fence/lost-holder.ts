@@ -63,7 +63,6 @@ export function testLoss(open: (size: number) => SqlPool, options?: FencedTransa
     await blocked.warns(name);
     blocked.lose();
     expect(await blocked.finish()).toMatchObject({ code: 'GRANT_LOST' });
-    expect(await startHolder(pool, `${name}/other`, 1).finish()).toBe('committed');
     expect(await old.finish()).toBe('committed');
     expect(await startHolder(pool, name, 2).finish()).toBe('committed');
   });

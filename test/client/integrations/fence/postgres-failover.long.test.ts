@@ -44,7 +44,7 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
 
   beforeAll(async () => {
     const admin = open({ user: 'postgres', database: 'template1' });
-    await admin.query('CREATE ROLE app LOGIN; CREATE ROLE other LOGIN');
+    await admin.query('CREATE ROLE app LOGIN; CREATE ROLE other LOGIN; CREATE ROLE owners ROLE app');
     const owner = openPool(port());
     await owner.query('CREATE SCHEMA aside AUTHORIZATION app; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO public');
     await createFeedCursors(owner);
@@ -111,6 +111,20 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
     await pool.query('BEGIN; LOCK TABLE fences');
     expect(await start(2, { statement_timeout: 2_000 }).finish()).toMatchObject({ code: '55P03' });
     expect((await pool.query('COMMIT')).command).toBe('COMMIT');
+  });
+
+  it('evicts a session of its login role after SET ROLE, and keeps the role', async () => {
+    const config = { options: '-c role=owners', lock_timeout: 2_000 };
+    const old = await hold(1, config);
+    const claim = { name, grant: unheld(2) };
+    const shown = await fenced(open(config), claim, (tx) => tx.query('SHOW role'), EVICT).catch(String);
+    expect([shown, await old.finish()]).toMatchObject([{ rows: [{ role: 'owners' }] }, TERMINATED]);
+  });
+
+  it('evicts within a short query_timeout, which also limits the total wait', async () => {
+    const old = await hold(1);
+    const ends = [await start(1, { query_timeout: 900 }).finish(), await start(2, { query_timeout: 900 }).finish()];
+    expect([...ends, await old.finish()]).toMatchObject([{ code: '55P03' }, 'committed', TERMINATED]);
   });
 
   it('warns and waits without the permission', async () => {
