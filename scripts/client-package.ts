@@ -10,7 +10,7 @@ import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.js
 const root = join(import.meta.dirname, '..');
 const target = join(root, 'client/dist/package');
 const INCLUDED =
-  /^(?:cjs\/)?(?:package\.json|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
+  /^(?:cjs\/)?(?:package\.json|fence\.sql|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
 /** The modules of `@bufbuild/protobuf` that the generated code needs. Each starts with its license. */
 const RUNTIME = ['proto-int64', 'wire/binary-encoding', 'wire/text-encoding', 'wire/varint'];
 /** The `.proto` files for clients in other languages, at the same paths as in the package `quorate`. */

@@ -31,6 +31,7 @@ await cleanWorkspaces();
 await forwardFormerPaths();
 await assemble('dist', ['proto', 'common', 'client', 'server', 'ctl', 'testing'], { isCommonJs: false });
 await assemble('dist/cjs', ['proto', 'common', 'client', 'server', 'testing'], { isCommonJs: true });
+await writeFenceSql();
 await assembleClientPackage();
 await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
@@ -98,6 +99,13 @@ async function addFile(source: string, place: string, target: string, isCommonJs
   }
   await mkdir(dirname(place), { recursive: true });
   await writeFile(place, code);
+}
+
+/** Writes `postgresFenceSql` as a file, for migration tools and other languages. */
+async function writeFenceSql(): Promise<void> {
+  const module = new URL('../dist/client/integrations/fence/postgres-functions.js', import.meta.url);
+  const { postgresFenceSql } = (await import(module.href)) as { readonly postgresFenceSql: string };
+  await writeFile(join(root, 'dist/fence.sql'), postgresFenceSql);
 }
 
 /** Bundles a worker script, which would otherwise spend most of its time resolving and linking modules. */

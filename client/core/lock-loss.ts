@@ -1,6 +1,7 @@
 /** Recognizes the errors that report a lost lock. */
 import type { ErrorCode } from './error-code.js';
 import { isQuorateError, propertyOf, QuorateError } from './quorate-error.js';
+import { isStaleClaim } from './sql-state.js';
 
 const LOSS_CODES: ReadonlySet<ErrorCode> = new Set([
   'GRANT_LOST',
@@ -19,9 +20,9 @@ const CAUSES_MAX = 8;
 /**
  * Returns whether `error` shows that the caller has lost its lock, leadership or lease, so that another process may be
  * doing its work. That is GRANT_LOST, LEASE_LOST, LEASE_NOT_FOUND, FENCED, TERM_OVERRUN, the AbortError of a stolen lock,
- * and any error with one of those as its `cause`, such as that of a call that `lock.signal` has aborted. Any other
- * AbortError is no loss, and neither is LEASE_NOT_FOUND for the lease that the client grants for a key's `ttl`, or
- * the reason with which `signal` stops a term or partition that is still held.
+ * a stale `quorate_claim`, and any error with one of those as its `cause`, such as that of a call that `lock.signal` has
+ * aborted. Any other AbortError is no loss, and neither is LEASE_NOT_FOUND for the lease that the client grants for a key's
+ * `ttl`, or the reason with which `signal` stops a term or partition that is still held.
  *
  * @example
  * await client.locks.request('export', runExport).catch((error) => {
@@ -31,7 +32,7 @@ const CAUSES_MAX = 8;
 export function isLockLost(error: unknown): boolean {
   for (const next of withCauses(error)) {
     if (NO_LOSS in Object(propertyOf(next, 'cause'))) return false;
-    if (isQuorateError(next) ? LOSS_CODES.has(next.code) : EVICTED in Object(next)) return true;
+    if (isQuorateError(next) ? LOSS_CODES.has(next.code) : EVICTED in Object(next) || isStaleClaim(next)) return true;
   }
   return false;
 }

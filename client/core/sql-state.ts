@@ -6,3 +6,14 @@ export function sqlStateOf(error: unknown): string {
   const state = propertyOf(error, 'sqlState') ?? propertyOf(error, 'code');
   return typeof state === 'string' ? state : '';
 }
+
+/** The SQLSTATE that `quorate_claim` raises for a stale token. */
+export const STALE_CLAIM = 'QF001';
+
+/** Returns whether `error` is that of a stale `quorate_claim`. It does not follow `cause`, where Drizzle keeps the error. */
+export function isStaleClaim(error: unknown): boolean {
+  // Prisma keeps the state in `meta`, and Sequelize in `original`.
+  const meta = propertyOf(error, 'meta');
+  if ([error, meta, propertyOf(error, 'original')].some((one) => sqlStateOf(one) === STALE_CLAIM)) return true;
+  return propertyOf(propertyOf(propertyOf(meta, 'driverAdapterError'), 'cause'), 'originalCode') === STALE_CLAIM;
+}

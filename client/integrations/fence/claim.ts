@@ -21,7 +21,7 @@ export interface Claim {
 }
 
 /** The maximum length of a fence name, short enough for every supported database to index it in full. */
-const NAME_BYTES_MAX = 255;
+export const NAME_BYTES_MAX = 255;
 
 /** Throws INVALID_ARGUMENT unless the name and token can be stored without loss, so that two names never collide. */
 export function assertClaim(claim: Claim): void {

@@ -1,9 +1,11 @@
 /** Sends and checks fencing tokens over HTTP, in the header `Fencing-Token: NAME;TOKEN`. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { hasMethod, wrongType } from '../../core/argument-types.js';
+import { withCauses } from '../../core/lock-loss.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { assertClaim, type Claim } from './claim.js';
+import { isStaleClaim } from '../../core/sql-state.js';
+import { assertClaim, type Claim, fencedOff } from './claim.js';
 
 const HEADER = 'Fencing-Token';
 
@@ -48,9 +50,9 @@ function decoded(text: string): string | undefined {
   }
 }
 
-/** Returns the HTTP status for a fencing error: 409 for FENCED, 400 for INVALID_ARGUMENT, and otherwise undefined. */
+/** Returns the HTTP status for a fencing error: 409 for FENCED or a stale `quorate_claim`, 400 for INVALID_ARGUMENT. */
 export function fenceStatus(error: unknown): 400 | 409 | undefined {
-  if (isQuorateError(error, 'FENCED')) return 409;
+  if (isQuorateError(error, 'FENCED') || withCauses(error).some(isStaleClaim)) return 409;
   if (isQuorateError(error, 'INVALID_ARGUMENT')) return 400;
   return undefined;
 }
@@ -61,7 +63,7 @@ export interface FenceOptions {
   readonly name: string | ((request: IncomingMessage) => string);
   /**
    * Stores the request's fencing token in the service's database, or throws FENCED if a higher one is stored. For
-   * example: `(claim) => fenced(pool, claim, async () => {})`.
+   * example: `(claim) => fenced(pool, claim, async () => {})`. It may also run `quorate_claim`.
    */
   readonly claim: (claim: Claim) => Promise<unknown>;
 }
@@ -81,7 +83,11 @@ export function fenceRequests(
   const pass = async (request: IncomingMessage): Promise<void> => {
     const name = typeof options.name === 'string' ? options.name : options.name(request);
     const claim = claimOf(request.headers, name);
-    await options.claim(claim);
+    try {
+      await options.claim(claim);
+    } catch (error) {
+      throw withCauses(error).some(isStaleClaim) ? fencedOff(claim) : error;
+    }
     claims.set(request, claim);
   };
   return (request, response, next) => {

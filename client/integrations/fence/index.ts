@@ -10,6 +10,7 @@ export {
 } from './http.js';
 export type { MysqlConnection, MysqlPool, MysqlStatement } from './mysql.js';
 export type { PgConnection, PgConnectionOf, PgPool } from './postgres.js';
+export { postgresFenceSql } from './postgres-functions.js';
 export { createFeedCursors, postgresSink } from './postgres-sink.js';
 export { fencedRedis, type RedisCommand } from './redis.js';
 export type { RedisClient, RedisCluster, RedisSentinel } from './redis-client.js';

@@ -26,7 +26,8 @@ export async function createFences(pool: SqlPool): Promise<void> {
 /**
  * Runs `body` in a SQL transaction that commits only if the database has seen no higher token for `claim.name`. A newer
  * holder's transaction waits until this one ends. `body` must send all reads and writes through `tx`, await them, and
- * neither commit nor roll back. Call {@link createFences} once beforehand.
+ * neither commit nor roll back. Call {@link createFences} once beforehand. An ORM would use another connection, so run
+ * `quorate_claim` of `postgresFenceSql` in its transaction instead.
  *
  * If the grant is lost, the claim and all writes roll back without waiting for `body`, and `tx` rejects further statements. The call
  * still settles only after `body`. A paused process cannot end its transaction: see the option `evictStale`.
@@ -100,7 +101,9 @@ function checkOut<Connection extends { release(): void }>(
 /** Also rejects a single connection or a callback-style `mysql2` pool, which could fail later as an unhandled error. */
 function assertPool(pool: SqlPool): void {
   const rule = 'a fence needs a pool of pg or of mysql2/promise';
-  if (!hasMethod(pool, 'connect') && !hasMethod(pool, 'getConnection')) throw wrongType(rule, pool);
+  // The `connect` of TypeORM's DataSource returns no connection.
+  if ((!hasMethod(pool, 'connect') && !hasMethod(pool, 'getConnection')) || 'entityMetadatas' in pool)
+    throw invalidArgument(`${wrongType(rule, pool).detail}. With an ORM, call quorate_claim: see docs/guides/orms.md`);
   const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool;
   const takesCallbacks = 'getConnection' in pool && 'promise' in pool;
   if (isConnection || takesCallbacks) throw invalidArgument(rule);

@@ -62,6 +62,16 @@ describe('quorate/fence', () => {
     await expect(fence.fenced(mock, claim, body)).resolves.toBeUndefined();
   });
 
+  it('responds with 409 if the claim of fenceRequests is a stale quorate_claim', async () => {
+    const stale = new Error('query failed', { cause: { code: 'QF001' } });
+    const middleware = fence.fenceRequests({ name: 'n', claim: () => Promise.reject(stale) });
+    const request = { headers: { 'fencing-token': 'n;1' } };
+    const status = new Promise((writeHead, next) =>
+      middleware(request as never, { writeHead, end: body } as never, next),
+    );
+    expect(await status).toBe(409);
+  });
+
   it('mentions in FENCED that tokens can begin again', async () => {
     await expect(fence.fencedRedis(redis, claim, [])).rejects.toThrow(/began again.*quorate dev/);
   });

@@ -19,7 +19,7 @@ const run = promisify(execFile);
 const readyTimeoutMs = 60_000;
 const postgresFolder = '/usr/lib/postgresql';
 
-export type Database = 'mariadb' | 'postgres' | 'redis' | 'redis cluster' | 'redis sentinel';
+export type Database = 'mariadb' | 'pgbouncer' | 'postgres' | 'redis' | 'redis cluster' | 'redis sentinel';
 
 interface Command {
   readonly command: string;
@@ -32,7 +32,8 @@ interface Recipe {
   readonly program: string;
   /** Initializes the data directory before the first start. */
   prepare?(folder: string): Promise<void>;
-  start(folder: string, port: number): Command | Promise<Command>;
+  /** `upstream` is the port of the database behind a proxy. */
+  start(folder: string, port: number, upstream?: number): Command | Promise<Command>;
   /** A signal that stops the database even while clients are connected. */
   readonly stopSignal: NodeJS.Signals;
   /** Returns whether the database accepts commands. Its port may open earlier than that. */
@@ -67,6 +68,22 @@ const recipes: Readonly<Record<Database, Recipe>> = {
       ]),
     stopSignal: 'SIGINT',
     isReady: async (_port, log) => log.includes('database system is ready to accept connections'),
+  },
+  // A proxy in transaction mode, for the role `app`.
+  pgbouncer: {
+    package: 'pgbouncer',
+    program: 'pgbouncer',
+    async start(folder, port, upstream) {
+      if (isRoot) chownSync(folder, ...(await idsOf('postgres')));
+      const lines = [
+        ...['[databases]', `* = host=127.0.0.1 port=${upstream} user=app`, '[pgbouncer]', 'pool_mode = transaction'],
+        ...['listen_addr = 127.0.0.1', `listen_port = ${port}`, 'unix_socket_dir =', 'auth_type = any'],
+      ];
+      await writeFile(join(folder, 'pgbouncer.ini'), lines.join('\n'));
+      return asPostgres(join(programFolder('pgbouncer'), 'pgbouncer'), [join(folder, 'pgbouncer.ini')]);
+    },
+    stopSignal: 'SIGTERM',
+    isReady: (port) => isOpen(port),
   },
   mariadb: {
     package: 'mariadb-server',
@@ -142,10 +159,10 @@ export function requireDatabase(...names: readonly Database[]): boolean {
 }
 
 /** Starts the database before the suite and stops it afterwards. Returns a getter for its port on 127.0.0.1. */
-export function useDatabase(name: Database): () => number {
+export function useDatabase(name: Database, upstream?: () => number): () => number {
   let database: { readonly port: number; stop(): Promise<void> } | undefined;
   beforeAll(async () => {
-    database = await startDatabase(name);
+    database = await startDatabase(name, upstream?.());
   });
   afterAll(() => database?.stop());
   return () => {
@@ -154,13 +171,16 @@ export function useDatabase(name: Database): () => number {
   };
 }
 
-export async function startDatabase(name: Database): Promise<{ readonly port: number; stop(): Promise<void> }> {
+export async function startDatabase(
+  name: Database,
+  upstream?: number,
+): Promise<{ readonly port: number; stop(): Promise<void> }> {
   const recipe = recipes[name];
   const folder = await mkdtemp(join(tmpdir(), `quorate-test-${name}-`));
   const remove = (): Promise<void> => rm(folder, { recursive: true, force: true });
   await recipe.prepare?.(folder);
   const port = await freePort();
-  const server = await startProcess({ ...(await recipe.start(folder, port)), logFile: join(folder, 'log') });
+  const server = await startProcess({ ...(await recipe.start(folder, port, upstream)), logFile: join(folder, 'log') });
   const stop = async (): Promise<void> => {
     server.signal(recipe.stopSignal);
     await Promise.race([server.exited, delay(5_000, undefined, { ref: false })]);

@@ -180,6 +180,13 @@ describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () =>
     expect(trace.events).toEqual([]);
   });
 
+  it.each([{ transaction: nothing }, nothing, { connect: nothing, entityMetadatas: [] }])(
+    'names the guide for the ORM %o',
+    async (orm) => {
+      await expect(fenced(orm as never, new Trace().claim(), nothing)).rejects.toThrow('docs/guides/orms.md');
+    },
+  );
+
   it('closes a connection that cannot roll back', async () => {
     const trace = new Trace('ROLLBACK');
     const failing = fenced(new PgFake(trace), trace.claim(), () => Promise.reject(new Error('of the body')));
