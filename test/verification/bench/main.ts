@@ -20,6 +20,7 @@
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
+ * npm run bench -- fence [--seconds 0.5] [--rounds 9]
  * npm run bench -- expiry [--keys 1000000]
  * npm run bench -- history [--heap 512]
  * npm run bench -- crash [--only rocksdb|etcd]
@@ -64,6 +65,7 @@ import { FAULT_NAMES } from './failures/faults.js';
 import { runGaps } from './failures/gaps.js';
 import { enterNamespaces } from './failures/network.js';
 import { ROUTE_NAMES, type Selection, subjectsOf } from './failures/selection.js';
+import { runFence } from './fence.js';
 import { FLEET_PARTS, runFleet } from './fleet/run.js';
 import { handoverReport } from './handover.js';
 import { runHistory } from './history.js';
@@ -258,6 +260,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);
     console.log(await runWan(rounds(1)));
   },
+  fence: async () => console.log(await runFence(schedule(0.5, 9))),
   testing: async () => console.log(await runTestCluster(rounds(9))),
   explore: async () => console.log(await runExploreCost(baseline)),
   async console() {

@@ -86,6 +86,15 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
       expect(stderr).toBe('');
     });
 
+    it('deposit once if the deposit is repeated', async () => {
+      const pool = openPool(postgres());
+      onTestFinished(() => pool.end());
+      const name = blocks.find(({ code }) => code.includes('payment-17'))?.name ?? '';
+      for (const _ of [1, 2])
+        await run(process.execPath, [`${baseNameOf(name)}.mjs`], { cwd: folder, timeout: 120_000 });
+      expect((await pool.query('SELECT balance FROM wallets')).rows).toEqual([{ balance: 110 }]);
+    });
+
     it('resume a feed after PostgreSQL has terminated its connection', async () => {
       const pool = openPool(postgres());
       const client = await connect(cluster().endpoints[0] ?? '', { timeout: 60_000 });
