@@ -14,15 +14,17 @@ const boundary = /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!\s+
  * - Statements after `body` has settled. Unawaited work can outlive it, as when one branch of `Promise.all` fails.
  * - Beginning or ending a transaction, which would release the lock on the fence's row.
  * - Releasing the connection, after which another pool user's statements would join this transaction.
- * - Statements after the loss of the grant. `onLoss` is called if `body` still runs then.
+ * - Statements after the loss of the grant. `onLoss` is called if `body` still runs then. `isConfined` is false if
+ *   `body` has the driver's inner connection, on which `mysql2` streams rows.
  */
 export async function lend<Connection extends object, Result>(
   connection: Connection,
   body: (lent: Connection) => Promise<Result>,
   loss: LossWatch,
-  onLoss: () => void,
+  onLoss: (isConfined: boolean) => void,
 ): Promise<Result> {
   let isOver = false;
+  let isConfined = true;
   const refusal = (property: string | symbol, statement: unknown): QuorateError | undefined => {
     if (isOver && senders.has(property)) {
       return new QuorateError('CLOSED', {
@@ -37,6 +39,10 @@ export async function lend<Connection extends object, Result>(
     new Proxy(sender, {
       get(target, property) {
         const value: unknown = Reflect.get(target, property, target);
+        if (property === 'connection' && hasMethod(target, 'execute')) {
+          if (loss.error !== undefined) throw loss.error;
+          isConfined = false;
+        }
         if (typeof value !== 'function' || property === 'constructor') return value;
         return (...args: readonly unknown[]): unknown => {
           // Throw synchronously, because callers do not await `release` and would miss a rejection.
@@ -60,7 +66,7 @@ export async function lend<Connection extends object, Result>(
   try {
     const work = Promise.resolve(body(lent)).finally(() => (isOver = true));
     // Recipes rely on the end of a callback to keep its work from running beside its next run.
-    return await loss.race(work, onLoss).catch(() => work);
+    return await loss.race(work, () => onLoss(isConfined)).catch(() => work);
   } finally {
     isOver = true;
   }

@@ -4,9 +4,9 @@
  *
  * The keys of the locks are a protocol between releases and languages: see docs/guides/fencing.md.
  */
-import { messageOf, propertyOf } from '../../core/quorate-error.js';
+import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
-import { type PgConnection, PgTransaction } from './postgres.js';
+import { type PgConnection, type PgPool, PgTransaction } from './postgres.js';
 import type { IsolationLevel } from './sql-transaction.js';
 
 /** How long a claim waits for the fence's row before each search for stale transactions. */
@@ -68,8 +68,8 @@ export class EvictingTransaction extends PgTransaction {
   /** The connection's own `lock_timeout`, `statement_timeout` or `query_timeout`, which limits the sum of the waits. */
   #totalMs = Infinity;
 
-  constructor(connection: PgConnection, level: IsolationLevel | undefined, logger: Logger) {
-    super(connection, level);
+  constructor(pool: PgPool, connection: PgConnection, level: IsolationLevel | undefined, logger: Logger) {
+    super(pool, connection, level);
     this.#connection = connection;
     this.#logger = logger;
   }
@@ -101,7 +101,11 @@ export class EvictingTransaction extends PgTransaction {
   }
 
   override commit(): Promise<void> {
-    return super.commit(`${EXIT}; COMMIT`);
+    return super.commit(`${EXIT}; COMMIT`).catch((error: unknown) => {
+      // The savepoint remains only if the transaction had failed before.
+      this.#isPublished = isQuorateError(error, 'ROLLED_BACK');
+      throw error;
+    });
   }
 
   override async rollback(): Promise<void> {

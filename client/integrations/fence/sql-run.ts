@@ -46,7 +46,7 @@ export class SqlRun {
       const beginning = this.#begin();
       await this.#loss.race(beginning, () => this.#abandonAfter(beginning)).finally(() => timer.cancel());
       this.#throwIfLost();
-      result = await lend(connection, body, this.#loss, () => void this.#abort());
+      result = await lend(connection, body, this.#loss, (isConfined) => void this.#abort(isConfined));
       this.#throwIfLost();
       await transaction.assertOpen();
       assertNotLost(this.#claim.grant);
@@ -101,11 +101,11 @@ export class SqlRun {
    * Frees the fence while the callback still runs, and the pool's slot if the connection can be closed. The driver sends
    * `unclaim` after all earlier statements, cursors and streams, so its response proves that the connection is idle.
    */
-  async #abort(): Promise<void> {
+  async #abort(isConfined: boolean): Promise<void> {
     const transaction = this.#transaction;
     try {
       await transaction.unclaim();
-      if (this.#isEnded || !transaction.canClose) return;
+      if (this.#isEnded || !isConfined || !transaction.canClose) return;
       this.#isEnded = true;
       transaction.discard();
     } catch (error) {

@@ -35,7 +35,7 @@ export function checkTransactionOptions(method: string, options: FencedTransacti
 export interface SqlTransaction {
   /** The advice in the warning about a blocked claim. */
   readonly remedy: string;
-  /** Whether `discard` certainly closes the connection. */
+  /** Whether `discard` certainly closes the connection, and the pool then replaces it. */
   readonly canClose: boolean;
   begin(): Promise<void>;
   /**

@@ -82,8 +82,8 @@ export async function fenced<Result>(
       return await run(new MysqlTransaction(connection, level), connection);
     }
     const connection = await checkOut(pool.connect(), loss);
-    if (evictStale) return await run(new EvictingTransaction(connection, level, deps.logger), connection);
-    return await run(new PgTransaction(connection, level), connection);
+    if (evictStale) return await run(new EvictingTransaction(pool, connection, level, deps.logger), connection);
+    return await run(new PgTransaction(pool, connection, level), connection);
   } finally {
     loss.close();
   }

@@ -153,6 +153,23 @@ describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () =>
     expect(trace.events).toEqual(['connect', 'ROLLBACK', 'release']);
   });
 
+  it.each([true, false])(
+    'never lets a stream begin on a closed MySQL connection (read before the loss: %s)',
+    async (isRead) => {
+      const [trace, loss] = [new Trace(), new AbortController()];
+      const pool = Object.assign(new MysqlFake(trace), { execute: nothing, connection: 'inner' });
+      const grant = { token: 1, signal: loss.signal, assertHeld: () => loss.signal.throwIfAborted() };
+      const result = fenced(pool, { name: 'n', grant }, async (tx) => {
+        const early = isRead ? tx.connection : undefined;
+        loss.abort(new QuorateError('GRANT_LOST'));
+        await new Promise(setImmediate);
+        trace.note(early ?? tx.connection);
+      });
+      await expect(result).rejects.toThrow('GRANT_LOST');
+      expect(trace.events.filter((event) => /inner|destroy/.test(event))).toEqual([isRead ? 'inner' : 'destroy']);
+    },
+  );
+
   it('rejects a prepared statement that is executed after the callback has returned (MySQL)', async () => {
     const trace = new Trace();
     const connection = Object.assign(new MysqlFake(trace), {

@@ -26,7 +26,7 @@ function fakePool(blocked = 'body', canEnd = true) {
       return queue.then(() => ({ rows: [{}], command: '' }));
     },
   };
-  const pool = { connect: () => step('connect').then(() => connection) };
+  const pool = { totalCount: 1, connect: () => step('connect').then(() => connection) };
   const write = (grant: FencingGrant): Promise<unknown> =>
     fenced(pool, { name: 'n', grant }, (tx) => step('body').then(() => tx.query('UPDATE'))).then(
       () => events.push('committed'),

@@ -170,9 +170,12 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
     ]);
   });
 
-  it('keeps the existing marks and the search path if the table is later in that path', async () => {
-    const setup = [RESET, 'CREATE SCHEMA first', 'SET LOCAL search_path = first, public', fence.postgresFenceSql];
-    expect(await transact(open(), [...setup, 'CREATE TABLE t ()', 'TABLE first.t', claim(1, 4)])).toBe(STALE);
+  it.each([
+    [DONE, 'SELECT 1'],
+    ['42P07', 'CREATE TABLE fences (area polygon)'],
+  ])('migrates in the first schema of the search path, with %s after %s', async (outcome, before) => {
+    const setup = ['CREATE SCHEMA first', 'SET LOCAL search_path = first, public', before, fence.postgresFenceSql];
+    expect(await transact(open(), [...setup, 'TABLE first.fences', 'TABLE accounts', 'ROLLBACK'])).toBe(outcome);
   });
 
   it.each(['dist', 'client/dist/package/dist'])('is the file %s/fence.sql', (folder) => {

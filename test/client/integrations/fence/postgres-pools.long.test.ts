@@ -41,8 +41,9 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
   beforeEach(() => void (name = crypto.randomUUID()));
   afterEach(() => Promise.all(pools.splice(0).map((pool) => pool.end())));
 
-  describe.each(Object.entries(WRAPPERS))('on %s', (_kind, wrap) => {
+  describe.each(Object.entries(WRAPPERS))('on %s', (kind, wrap) => {
     const wrapped = (pool: Pool) => ({
+      totalCount: kind === 'a plain pool' ? 1 : undefined,
       async connect() {
         const inner = await pool.connect();
         return Object.assign(wrap(inner), {
@@ -78,6 +79,20 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
       expect(await startHolder(pool, name, 1).finish()).toBe('committed');
       expect(await written()).toBe(0);
     });
+  });
+
+  it("keeps a wrapper's only connection usable after a loss and after a refused COMMIT", async () => {
+    const only = await open().connect();
+    only.release();
+    const pool = { connect: async () => Object.assign(only, { release: () => undefined }) };
+    const { claim, lose } = losable();
+    await expect(fenced(pool, claim, () => (lose(), startHolder(open(), name, 1).finish()))).rejects.toMatchObject(
+      LOST,
+    );
+    const twice = 'CREATE TABLE t (id int UNIQUE INITIALLY DEFERRED); INSERT INTO t VALUES (1), (1)';
+    const refused = fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query(twice), { evictStale: true });
+    await expect(refused).rejects.toMatchObject({ code: 'ROLLED_BACK' });
+    expect(await startHolder(pool, name, 1).finish()).toBe('committed');
   });
 
   it.each(['callback', 'cursor'])('lets a statement with a %s end before it closes the connection', async (kind) => {
