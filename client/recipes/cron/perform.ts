@@ -10,6 +10,7 @@ import { recordFinished } from '../runtime/finished-work.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { isLoss, outlastGrace, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
+import { runWork, type Work } from '../runtime/runner.js';
 import type { Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
@@ -96,7 +97,7 @@ async function performOne(
   later: readonly Attempt[],
   use: LeaseUse,
 ): Promise<boolean> {
-  const { deps, slot: newestSlot, policy, signal, isInTime } = args;
+  const { deps, slot: newestSlot, policy, signal } = args;
   const grant = await underLease(use.lease, signal, (either) =>
     acquireRunLock({ ...args, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
   );
@@ -104,9 +105,7 @@ async function performOne(
   if (typeof grant === 'string') end = { state: grant };
   else {
     try {
-      if (policy.overlap !== 'allow') await deps.tasks.ownCallbacks.waitForEarlier(deps, ownerOf(args.name), signal);
-      if (use.lease.isInGrace) await outlastGrace(use.lease, signal);
-      end = isInTime(attempt) ? await jobEnd(args, attempt, grant) : { state: 'missed' };
+      end = await jobEnd(args, attempt, grant);
     } catch (error) {
       await grant.leave(deps.timeoutMs).catch(() => undefined);
       throw error;
@@ -133,18 +132,26 @@ async function performOne(
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
 async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<RunEnd> {
-  const { now, signal } = args;
+  const { deps, policy, now, signal, isInTime } = args;
   const { token } = grant;
-  const startedAt = now();
+  let startedAt = 0;
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
-  // There is no await between these checks and the job, so the job starts before a stop and while its lock is held.
-  if (signal.aborted) throw canceled(signal);
-  grant.assertHeld();
-  try {
-    await runJob(args, attempt, grant);
-  } catch (error) {
-    warn(args, attempt, 'the job failed', error);
-    return { ...ended('failed'), error: firstLine(error) };
+  const name = policy.overlap === 'allow' ? undefined : ownerOf(args.name);
+  const work: Work = { kind: 'cronRun', name, lease: grant.heldOn, owner: { stopSignal: signal } };
+  const mayStart = (): boolean => {
+    if (signal.aborted || !isInTime(attempt)) return false;
+    grant.assertHeld();
+    startedAt = now();
+    return true;
+  };
+  const run = await runWork(deps, work, mayStart, () => runJob(args, attempt, grant));
+  if (run.fate === 'unstarted') {
+    if (signal.aborted && isInTime(attempt)) throw canceled(signal);
+    return { state: 'missed' };
+  }
+  if (run.fate !== 'done') {
+    warn(args, attempt, 'the job failed', run.error);
+    return { ...ended('failed'), error: firstLine(run.error) };
   }
   const end = ended('succeeded');
   if (grant.heldOn.isInGrace) await outlastGrace(grant.heldOn, signal);
@@ -170,9 +177,7 @@ async function runJob(
   const cancelReport = reportOverrun(deps, grant);
   const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
   try {
-    const work = deps.tasks.ownCallbacks.run(ownerOf(name), grant.heldOn, () =>
-      runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant))),
-    );
+    const work = runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant)));
     await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
     // `node-cron` does not report whether a job has returned or thrown.
     if (grant.state !== 'lost' && task.external === undefined) onReturned();

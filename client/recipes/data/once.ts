@@ -24,6 +24,7 @@ import { WHILE_CROWDED } from '../locks/crowded-wait.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
+import { runHeld, type RunnerDeps } from '../runtime/runner.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -86,7 +87,7 @@ interface Progress<Result> {
 }
 
 export async function runOnce<Result>(
-  deps: RecipeDeps & RunDeps,
+  deps: RecipeDeps & RunnerDeps,
   { key, mutex, admission, onceResults }: OnceCall,
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
@@ -151,7 +152,7 @@ export async function runOnce<Result>(
 
 /** Runs the function under `grant` and stores its result, unless the key has one. */
 async function runAndStore<Result>(
-  deps: RecipeDeps & RunDeps,
+  deps: RecipeDeps & RunnerDeps,
   grant: Grant,
   { key, work, ttl, run, read, acquire, encode }: RunSteps<Result>,
   progress: Progress<Result>,
@@ -164,7 +165,9 @@ async function runAndStore<Result>(
     throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
   };
   const onReturned = detectEarlyReturn(deps.logger, 'a function of client.once', grant.stopSignal);
-  progress.returned = await ownCallbacks.run(work, grant.heldOn, () => run(grant));
+  const ended = await runHeld(deps, { kind: 'once', name: work, lease: grant.heldOn, owner: grant }, () => run(grant));
+  if (ended.fate !== 'done') throw ended.error;
+  progress.returned = ended.result;
   const result = bufferFrom(await encode(progress.returned));
   const guarded = deps.txn().require(grant).if(cmp(key).absent());
   const store = guarded.then(put(key, result, { ttl }), release).else(get(key));

@@ -28,7 +28,7 @@ import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
 import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { commitWithRetries, isTransient } from '../runtime/retry.js';
-import { outlastGrace } from '../runtime/under-lease.js';
+import { runHeld, runWork, type Work, type WorkEnd } from '../runtime/runner.js';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {
@@ -109,8 +109,6 @@ const QUEUE_FULL_PAUSE_MS = 1_000;
 const PROGRESS_MS = 5_000;
 /** The most restarts that a sink may request while its cursor does not advance. */
 const SINK_RESTARTS_MAX = 3;
-/** The most outages under one lease that may fail the function while the cursor does not advance. It may cause them. */
-const INTERRUPTIONS_MAX = 10;
 
 /** The restarts that the sink has requested since its cursor last advanced. */
 interface Restarts {
@@ -195,6 +193,7 @@ class FeedConsumer {
   /** The last revision that is completely processed, or 0 during a snapshot. */
   #cursor = 0;
   #batchSize: number;
+  /** The excused errors under this lease since the cursor last advanced. */
   #interruptions = 0;
   /** The last error of `batch.commit`, if a smaller batch or a later attempt may succeed. */
   #refusal: Error | undefined;
@@ -212,7 +211,6 @@ class FeedConsumer {
   async run(): Promise<void> {
     const { deps, signal } = this.#worker;
     const range = { prefix: this.#feed.prefix };
-    await deps.tasks.ownCallbacks.waitForEarlier(deps, this.#work, signal);
     for (;;) {
       try {
         this.#cursor = await this.#load();
@@ -227,8 +225,15 @@ class FeedConsumer {
     }
   }
 
-  get #work(): string {
-    return `the feed ${JSON.stringify(this.#feed.name)}`;
+  get #work(): Work {
+    return {
+      kind: 'batch',
+      name: `the feed ${JSON.stringify(this.#feed.name)}`,
+      lease: this.#worker.lease,
+      owner: { stopSignal: this.#worker.signal },
+      excuses: this.#interruptions,
+      causeOf: () => (this.#grant.state === 'lost' ? 'loss' : undefined),
+    };
   }
 
   async #load(): Promise<number> {
@@ -245,9 +250,7 @@ class FeedConsumer {
     }
     const sink = this.#destination;
     if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
-    while (this.#worker.lease.isInGrace) await this.#outlastGrace();
-    this.#worker.signal.throwIfAborted();
-    const cursor = await this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
+    const cursor = await this.#run(() => this.#call(() => sink.load({ name: sinkName, grant: this.#grant })));
     if (stored.pending !== undefined && cursor >= stored.pending) {
       this.#worker.warn(`a snapshot follows, because the sink stored revision ${cursor} without its batch.commit`);
       return 0;
@@ -333,48 +336,54 @@ class FeedConsumer {
     };
     const owner = { grant, commit, signal: grant.signal, stopSignal: this.#worker.signal };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
-    while (this.#worker.lease.isInGrace) await this.#outlastGrace();
-    this.#worker.signal.throwIfAborted();
-    assertNotLost(grant);
-    if (isSink) await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
-    else if (given !== undefined) await this.#call(async () => destination(given));
+    await this.#run(() => {
+      if (isSink) return this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
+      return given && this.#call(async () => destination(given));
+    });
     if (cursor > 0) this.#restarts.count = this.#interruptions = 0;
     isOver = true;
     if (accepted === undefined) await this.#record(batch, []);
     else if (isSink) {
       const { ops, done } = accepted;
-      await this.#call(() => done.then(() => this.#record(batch, ops)));
+      const record = (): Promise<void> => this.#call(() => done.then(() => this.#record(batch, ops)));
+      this.#resultOf(await runHeld(this.#worker.deps, this.#work, record));
     }
     this.#cursor = cursor;
     if (batch.kind === 'events') traceWork('feed.events', name, batch.events.length);
     if (batch.kind === 'synced') traceWork('feed.snapshots', name, 1);
   }
 
-  async #outlastGrace(): Promise<void> {
-    const { lease, signal } = this.#worker;
-    await outlastGrace(lease, signal);
-    signal.throwIfAborted();
+  async #run<Result>(callback: () => Result): Promise<Awaited<Result>> {
+    const { deps, signal } = this.#worker;
+    const mayStart = (): boolean => {
+      if (!signal.aborted) assertNotLost(this.#grant);
+      return !signal.aborted;
+    };
+    const end = await runWork(deps, this.#work, mayStart, callback);
+    if (end.fate === 'unstarted') throw signal.reason;
+    return this.#resultOf(end);
   }
 
-  /** Calls the function or the sink. Its errors end `consume`, except for those that restart the consumer. */
-  async #call<Result>(call: () => Promise<Result>): Promise<Result> {
-    const { deps, lease } = this.#worker;
-    try {
-      return await this.#worker.call(() => deps.tasks.ownCallbacks.run(this.#work, lease, call), { isRecorded: true });
-    } catch (error) {
-      if (this.#worker.isOutage(error) && ++this.#interruptions <= INTERRUPTIONS_MAX)
-        throw new Interruption('the cluster is unreachable', { cause: error });
-      if (this.#worker.lease.isInGrace) await outlastGrace(this.#worker.lease, this.#worker.signal);
-      // An error after the loss of the lock was most likely caused by that loss.
-      if (this.#grant.state === 'lost')
-        reportLateError(this.#worker.deps.logger, 'a feed consumer that has lost its lock', error);
-      this.#grant.assertHeld();
-      // LEASE_AT_RISK may be about this lock, if a renewal has followed it.
-      if (isQuorateError(error, 'LEASE_AT_RISK')) throw error;
-      const isRestart = typeof this.#destination !== 'function' && isQuorateError(error, 'GRANT_LOST');
-      if (isRestart && ++this.#restarts.count <= SINK_RESTARTS_MAX) throw error;
-      throw new FunctionFailure('the function or sink of a feed has failed', { cause: error });
+  #call<Result>(callback: () => Promise<Result>): Promise<Result> {
+    return this.#worker.call(callback, { isRecorded: true });
+  }
+
+  /** An error of the function or the sink ends `consume`, except for those that restart the consumer. */
+  #resultOf<Result>(end: WorkEnd<Result>): Result {
+    if (end.fate === 'done') return end.result;
+    const { fate, error, causes } = end;
+    if (fate === 'excused') {
+      this.#interruptions += 1;
+      throw new Interruption('the function or sink of a feed was interrupted', { cause: error });
     }
+    if (fate === 'interrupted' && !causes.includes('outage'))
+      reportLateError(this.#worker.deps.logger, 'a feed consumer that has lost its lock', error);
+    this.#grant.assertHeld();
+    // LEASE_AT_RISK may be about this lock, if a renewal has followed it.
+    if (isQuorateError(error, 'LEASE_AT_RISK')) throw error;
+    const isRestart = typeof this.#destination !== 'function' && isQuorateError(error, 'GRANT_LOST');
+    if (isRestart && ++this.#restarts.count <= SINK_RESTARTS_MAX) throw error;
+    throw new FunctionFailure('the function or sink of a feed has failed', { cause: error });
   }
 
   /** Validates the `batch.commit` of a sink, and records it as pending, so that the next consumer detects its loss. */

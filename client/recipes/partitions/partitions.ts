@@ -37,7 +37,7 @@ import {
 import { checkFunction } from '../runtime/arguments.js';
 import { logLateError } from '../runtime/late-errors.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
-import { outlastGrace } from '../runtime/under-lease.js';
+import { runWork, type Work } from '../runtime/runner.js';
 
 /** Options of `client.partitions`. */
 export interface PartitionsOptions {
@@ -288,30 +288,30 @@ class PartitionWorker {
   async #work(partition: Partition): Promise<void> {
     const { deps, lease } = this.#worker;
     const { clock, logger, random } = deps;
-    const { ownCallbacks } = deps.tasks;
     const { index, signal } = partition;
     const describe = (): CallbackRun => ({
       owner: `the partitions ${JSON.stringify(this.#settings.name)}`,
       item: `partition ${index}`,
     });
     const stop = (): void => partition.windDown('the worker is stopping');
-    const work = `partition ${index} of ${describe().owner}`;
-    const body = (): unknown =>
-      ownCallbacks.run(work, lease, () => runObserved(logger, describe, () => this.#body(partition)));
-    if (ownCallbacks.hasEarlier(work)) await ownCallbacks.waitForEarlier(deps, work, signal);
-    for (let failures = 1; !signal.aborted && !this.#worker.signal.aborted; failures += 1) {
-      if (lease.isInGrace) {
-        await outlastGrace(lease, signal);
-        continue;
-      }
-      try {
+    const name = `partition ${index} of ${describe().owner}`;
+    const work: Work = {
+      kind: 'partition',
+      name,
+      lease,
+      owner: partition,
+      causeOf: () => (signal.aborted ? 'afterStop' : undefined),
+    };
+    const mayStart = (): boolean => !signal.aborted && !this.#worker.signal.aborted;
+    for (let failures = 1; mayStart(); failures += 1) {
+      const end = await runWork(deps, work, mayStart, () => {
         partition.assertHeld();
-        return void (await this.#worker.call(body, { stop }));
-      } catch (error) {
-        if (signal.aborted) logLateError(logger, `the ended ${work}`, error);
-        else this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`, error);
-        await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
-      }
+        return this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), { stop });
+      });
+      if (end.fate === 'done' || end.fate === 'unstarted') return;
+      if (end.fate === 'interrupted') return logLateError(logger, `the ended ${name}`, end.error);
+      this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(end.error)}`, end.error);
+      await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
     }
   }
 

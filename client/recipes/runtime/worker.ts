@@ -23,7 +23,6 @@ import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { checkStopTimeout, stopReason, stopTimeoutWarning } from './stopping.js';
 import { isLoss } from './under-lease.js';
-import { isUnreachable } from './unreachable.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
@@ -126,11 +125,6 @@ export class Worker {
     if (isAbandoning() && tasks.closeCalls.unblock(this.#task).length > 0)
       await waitAtMost(clock, RETURN_MS, ended, signal);
     if (isAbandoning()) this.warn(stopTimeoutWarning(stopTimeout));
-  }
-
-  /** Whether a callback's `error` is due to an outage of this worker's client, and not to that of another client. */
-  isOutage(error: unknown): boolean {
-    return isUnreachable(this.deps, this.lease, error);
   }
 
   end(reason: unknown): void {

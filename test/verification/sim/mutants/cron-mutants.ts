@@ -78,7 +78,7 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [
       { file: PERFORM, find: 'underLease(use.lease, signal,', replace: 'underLease(use.lease, undefined,' },
       { file: PERFORM, find: 'needsRetry || signal.aborted', replace: 'needsRetry' },
-      { file: PERFORM, find: 'if (signal.aborted) throw canceled(signal);\n  grant.', replace: 'grant.' },
+      { file: PERFORM, find: 'signal.aborted || !isInTime', replace: '!isInTime' },
     ],
   },
   {

@@ -94,7 +94,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     focus: FEED_WITHOUT_SINK,
     hazard: 'A consumer that dies during a batch loses its events.',
     replacements: [
-      { file: FEED, find: '    assertNotLost(grant);\n    if (', replace: '    await commit();\n    if (' },
+      { file: FEED, find: 'await this.#run(() => {', replace: 'await commit();\nawait this.#run(() => {' },
     ],
   },
   {

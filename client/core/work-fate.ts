@@ -1,0 +1,43 @@
+/** What the error of a callback means for its work, as a table. The runner finds the causes, and the recipe acts. */
+
+/** `graceTerm` is the term of a `lead` call with `outageGrace`. */
+export type WorkKind = 'job' | 'batch' | 'partition' | 'cronRun' | 'once' | 'term' | 'graceTerm';
+
+/**
+ * The possible causes of an error, other than a fault of the work:
+ * - `loss`: the callback no longer owns its work.
+ * - `stop`: the error is the reason of a stop. `afterStop`: it is another error, and follows a stop.
+ * - `outage`: the error shows that the callback's client could not reach the cluster.
+ */
+export type Cause = 'loss' | 'stop' | 'afterStop' | 'outage';
+
+/**
+ * - `interrupted`: the work is unfinished, and may run again without using an attempt.
+ * - `excused`: the same, but only `EXCUSES_MAX` times, because the work itself may bring the cause about.
+ * - `failed`: the error uses an attempt, or reaches the caller.
+ */
+export type ErrorFate = 'interrupted' | 'excused' | 'failed';
+
+const EXCUSES_MAX = 10;
+
+/** A cause that a row lacks is a failure. */
+const FATES: { readonly [Kind in WorkKind]: { readonly [Key in Cause]?: ErrorFate } } = {
+  // The cluster refuses to record the failure of a lost job.
+  job: { stop: 'interrupted', afterStop: 'excused', outage: 'excused' },
+  batch: { loss: 'interrupted', outage: 'excused' },
+  // A failed partition starts again too, with a warning.
+  partition: { afterStop: 'interrupted' },
+  // A scheduled time starts at most `1 + retries` runs.
+  cronRun: {},
+  // The caller receives every error.
+  once: {},
+  term: { loss: 'interrupted' },
+  graceTerm: { loss: 'interrupted', outage: 'interrupted' },
+};
+
+/** Returns the mildest fate that any of `causes` has. `excuses` counts the earlier `excused` errors of the same work. */
+export function fateOf(kind: WorkKind, causes: readonly Cause[], excuses = 0): ErrorFate {
+  const fates = causes.map((cause) => FATES[kind][cause]);
+  if (fates.includes('interrupted')) return 'interrupted';
+  return fates.includes('excused') && excuses < EXCUSES_MAX ? 'excused' : 'failed';
+}

@@ -1,0 +1,85 @@
+/** Runs the callback of a job, batch, partition, cron run, `once` call or term, and classifies its end. */
+import type { Lease } from '../../api/lease.js';
+import type { ClientState } from '../../calls/caller.js';
+import { type Cause, type ErrorFate, fateOf, type WorkKind } from '../../core/work-fate.js';
+import type { Clock } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
+import type { RunningTasks } from './running-tasks.js';
+import { outlastGrace } from './under-lease.js';
+import { isUnreachable } from './unreachable.js';
+
+export interface RunnerDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly tasks: RunningTasks;
+  readonly state: () => ClientState;
+}
+
+/** The facts about a piece of work that only its recipe has. */
+export interface Work {
+  readonly kind: WorkKind;
+  /** Identifies the work across leases, such as `the feed "mail"`. Work without a name waits for no earlier callback. */
+  readonly name?: string | undefined;
+  readonly lease: Lease;
+  /** Its `stopSignal` ends the runner's waits. That signal is read only for a wait, because most owners create it lazily. */
+  readonly owner: { readonly stopSignal: AbortSignal };
+  /** The number of this work's earlier errors that were excused. */
+  readonly excuses?: number;
+  /** Returns whether a loss or a stop has preceded `error`. */
+  readonly causeOf?: (error: unknown) => Cause | undefined;
+}
+
+export interface Thrown {
+  readonly fate: ErrorFate;
+  readonly error: unknown;
+  readonly causes: readonly Cause[];
+}
+
+/** The recipe records work that is `done` with `recordFinished`. */
+export type WorkEnd<Result> = { readonly fate: 'done'; readonly result: Result } | Thrown;
+
+/**
+ * Waits for an earlier callback of the work and for the end of the outage grace, and then runs `callback`. `mayStart` is
+ * called in the same tick as `callback`, and only its error rejects this call.
+ */
+export async function runWork<Result>(
+  deps: RunnerDeps,
+  work: Work,
+  mayStart: () => boolean,
+  callback: () => Result,
+): Promise<WorkEnd<Awaited<Result>> | { readonly fate: 'unstarted' }> {
+  const { name, lease, owner } = work;
+  const { ownCallbacks } = deps.tasks;
+  if (name !== undefined && ownCallbacks.hasEarlier(name)) {
+    await ownCallbacks.waitForEarlier(deps, name, owner.stopSignal);
+    if (owner.stopSignal.aborted) return { fate: 'unstarted' };
+  }
+  while (lease.isInGrace) {
+    await outlastGrace(lease, owner.stopSignal);
+    if (owner.stopSignal.aborted) return { fate: 'unstarted' };
+  }
+  return mayStart() ? await runHeld(deps, work, callback) : { fate: 'unstarted' };
+}
+
+/** Like `runWork`, for a caller that has done the waits and checks while it acquired its lock. Never rejects. */
+export async function runHeld<Result>(
+  deps: RunnerDeps,
+  work: Work,
+  callback: () => Result,
+): Promise<WorkEnd<Awaited<Result>>> {
+  const { kind, name, lease } = work;
+  try {
+    const result = await (name === undefined ? callback() : deps.tasks.ownCallbacks.run(name, lease, callback));
+    return { fate: 'done', result };
+  } catch (error) {
+    const carried = isUnreachable(deps, lease, error) ? 'outage' : undefined;
+    const classify = (): Thrown => {
+      const causes = ([carried, work.causeOf?.(error)] as const).filter((cause) => cause !== undefined);
+      return { fate: fateOf(kind, causes, work.excuses), error, causes };
+    };
+    // During the outage grace, the work may be lost without the client's knowledge.
+    if (lease.isInGrace && classify().fate === 'failed' && kind === 'batch')
+      await outlastGrace(lease, work.owner.stopSignal);
+    return classify();
+  }
+}
