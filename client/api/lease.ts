@@ -3,6 +3,7 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import { checkObject } from '../core/argument-types.js';
 import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import { describeTimeouts } from '../calls/timeout-errors.js';
+import { nextSerial, withOrigin } from '../core/error-origin.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
@@ -91,6 +92,10 @@ export class Lease implements AsyncDisposable {
   /** How the keeper has lost the lease: `early` is before its deadline, so the cluster has removed it. */
   #loss: 'early' | 'onTime' | undefined;
   #wasLostInOutage = false;
+  readonly #serial = nextSerial();
+  #recoverySerial = 0;
+  #stalledMs = 0;
+  #givenUpAt = Infinity;
   /** The number of finished callbacks whose work is not recorded yet. */
   #unrecorded = 0;
   #recorded: Deferred<void> | undefined;
@@ -172,6 +177,22 @@ export class Lease implements AsyncDisposable {
     return this.#wasLostInOutage;
   }
 
+  /** @internal @hidden The total length of the stalls, which are periods of over half a TTL without a renewal. */
+  get stalledMs(): number {
+    const gapMs = this.#args.deps.clock.now() - this.#renewedAt.now;
+    return this.#stalledMs + (gapMs > this.ttlMs / 2 ? gapMs : 0);
+  }
+
+  /** @internal @hidden The serial number at which the last stall ended: Infinity during a stall, and 0 before the first. */
+  get recoverySerial(): number {
+    return this.stalledMs > this.#stalledMs ? Infinity : this.#recoverySerial;
+  }
+
+  /** @internal @hidden The time since the cluster responded to `giveUp`. It is negative until then. */
+  get givenUpForMs(): number {
+    return this.#args.deps.clock.now() - this.#givenUpAt;
+  }
+
   /** @internal Whether the grace period is running. */
   get isDisconnected(): boolean {
     return this.#kept.isDisconnected;
@@ -190,7 +211,7 @@ export class Lease implements AsyncDisposable {
   assertAlive(): void {
     const { state } = this;
     if (state === 'held') return;
-    if (state === 'lost') throw lost(this);
+    if (state === 'lost') throw this.#lost();
     if (this.#outage !== undefined) throw inGrace(this.id);
     this.#args.deps.leaseKeeper.verify(this.#kept);
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
@@ -246,6 +267,8 @@ export class Lease implements AsyncDisposable {
 
   /** @internal */
   onRenewed(): void {
+    if (this.recoverySerial === Infinity) this.#recoverySerial = nextSerial();
+    this.#stalledMs = this.stalledMs;
     this.#renewedAt = this.#renewalMoment();
     this.#wake();
     void this.#outage?.confirm(() => {
@@ -278,8 +301,9 @@ export class Lease implements AsyncDisposable {
   }
 
   /** @internal Like `revoke`, but retries until the cluster responds or the client closes. Never rejects. */
-  giveUp(): Promise<void> {
-    return this.#args.revoker.giveUp(this.end('it was revoked'), this.recording);
+  async giveUp(): Promise<void> {
+    await this.#args.revoker.giveUp(this.end('it was revoked'), this.recording);
+    this.#givenUpAt = Math.min(this.#givenUpAt, this.#args.deps.clock.now());
   }
 
   /** @internal Revokes a lease without locks and keys while the client closes. If that fails, the lease expires. */
@@ -296,7 +320,7 @@ export class Lease implements AsyncDisposable {
     this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.remainingMs, cause };
     if (this.#loss !== undefined) this.#end = { ...this.#end, lost: true };
     leaseKeeper.release(this.#kept);
-    this.#ended.abort(lost(this));
+    this.#ended.abort(this.#lost());
     this.#wake();
     return this.#end;
   }
@@ -312,6 +336,11 @@ export class Lease implements AsyncDisposable {
 
   static {
     printAsJson(Lease);
+  }
+
+  #lost(): QuorateError {
+    const error = new QuorateError('LEASE_LOST', { detail: `lease ${this.id} has ended: ${this.endCause}` });
+    return this.wasEndedByClient ? error : withOrigin(error, { kind: 'loss', serial: this.#serial });
   }
 
   #wake(): void {
@@ -495,8 +524,4 @@ export class Leases {
     this.#marginMsMin = Math.min(this.#marginMsMin, marginMs);
     this.#onEvent({ kind: 'leaseRenewed', lease: id, remainingMs });
   }
-}
-
-function lost({ id, endCause }: Lease): QuorateError {
-  return new QuorateError('LEASE_LOST', { detail: `lease ${id} has ended: ${endCause}` });
 }

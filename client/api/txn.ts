@@ -15,6 +15,7 @@ import {
   reportUnknownOptions,
   type UnknownOption,
 } from '../core/option-names.js';
+import { originOfLoss, withOrigin } from '../core/error-origin.js';
 import { assertNotLost } from '../core/outage-options.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { warnIfSeconds } from '../core/durations.js';
@@ -389,7 +390,8 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
       const owners = [...required, ...[...success, ...failure].flatMap(({ releases }) => releases ?? [])];
       const checked = owners.flatMap((owner) => owner.guards);
       for (const owner of owners) owner.onFenced?.(checked, this.#deps.caller);
-      throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
+      const fenced = new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
+      throw withOrigin(fenced, originOfLoss(owners));
     }
     const { succeeded, revision, results } = answer;
     (succeeded ? success : failure).forEach((op, at) => op.onApplied?.(results[at] as never));

@@ -1,4 +1,5 @@
 import { type ErrorCode, errorCodes } from './error-code.js';
+import { nextSerial, withOrigin } from './error-origin.js';
 import type { Outcome } from './outcome.js';
 import { shareAcrossCopies } from './shared-class.js';
 
@@ -58,6 +59,8 @@ export class QuorateError extends Error {
     this.attempts = facts.attempts ?? 0;
     this.member = facts.member;
     if (facts.timeoutReason !== undefined) this.timeoutReason = facts.timeoutReason;
+    if (UNAVAILABLE_CODES.has(code) || code === 'LEASE_AT_RISK')
+      withOrigin(this, { kind: 'unavailable', serial: nextSerial() });
   }
 
   static {

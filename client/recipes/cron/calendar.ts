@@ -64,11 +64,11 @@ export class Calendar {
    * allowed, even with `skip`, until a run after `decided` is due. The runs between `slot` and `decided` do not prevent
    * it, because they were skipped for overlapping with the run that is being retried.
    */
-  isInTime(slot: number, now: number, decided?: number): boolean {
+  isInTime(slot: number, now: number, decided?: number, waitedMs = 0): boolean {
     const { missed, startWithin } = this.#spec;
     const lateMs = now - this.dueAt(slot);
     if (lateMs > startWithin) return false;
-    if (lateMs <= LATE_MS || typeof missed === 'object') return true;
+    if (lateMs <= LATE_MS + waitedMs || typeof missed === 'object') return true;
     const next = this.#slots.next(Math.max(slot, decided ?? slot));
     return (missed === 'once' || decided !== undefined) && (next === undefined || this.dueAt(next) > now);
   }

@@ -222,9 +222,9 @@ export class ClusterCron implements AsyncDisposable {
         ...claim,
         next: undefined,
         now: () => this.#time.now(),
-        isInTime: () => {
+        isInTime: (_attempt, waitedMs = 0) => {
           const lateMs = this.#time.now() - slot;
-          return lateMs <= startWithin && (lateMs <= LATE_MS || slot === this.#slot);
+          return lateMs <= startWithin && (lateMs <= LATE_MS + waitedMs || slot === this.#slot);
         },
         signal: this.#closing.signal,
         onDecided: (id) => {

@@ -27,8 +27,8 @@ export interface RunArgs extends ClaimArgs {
   readonly policy: Pick<Spec, 'overlap' | 'keep' | 'retries'>;
   /** Returns the current time as used for scheduling, in epoch milliseconds. */
   readonly now: () => number;
-  /** Returns whether the run may still start, or is too late. */
-  readonly isInTime: (attempt: Attempt) => boolean;
+  /** Returns whether the run may still start, or is too late. Only `startWithin` counts the wait for an earlier callback. */
+  readonly isInTime: (attempt: Attempt, waitedMs?: number) => boolean;
   readonly job: CronJob;
   /** Represents these runs to `client.close`. */
   readonly task: Task;
@@ -138,8 +138,8 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
   const name = policy.overlap === 'allow' ? undefined : ownerOf(args.name);
   const work: Work = { kind: 'cronRun', name, lease: grant.heldOn, owner: { stopSignal: signal } };
-  const mayStart = (): boolean => {
-    if (signal.aborted || !isInTime(attempt)) return false;
+  const mayStart = (waitedMs: number): boolean => {
+    if (signal.aborted || !isInTime(attempt, waitedMs)) return false;
     grant.assertHeld();
     startedAt = now();
     return true;

@@ -257,7 +257,8 @@ export class Schedule implements AsyncDisposable {
     const { signal } = this.#closing;
     if (step.kind === 'miss') return new Claim(claim).miss(signal);
     const now = (): number => this.#time.now();
-    const isInTime = (one: Attempt): boolean => calendar.isInTime(one.slot, now(), one.attempt > 1 ? slot : undefined);
+    const isInTime = (one: Attempt, waitedMs?: number): boolean =>
+      calendar.isInTime(one.slot, now(), one.attempt > 1 ? slot : undefined, waitedMs);
     const job: CronJob = (run) => this.#execute(run);
     await new Promise<void>((resolve, reject) => {
       let isDecided = false;

@@ -118,7 +118,7 @@ interface Restarts {
 /** Carries an error of a feed's function or sink past `runWorker`, which could take it for the loss of its lease. */
 class FunctionFailure extends Error {}
 
-/** An outage has failed the function or sink. The consumer keeps its lock, and resumes at the stored cursor. */
+/** An outage or a nested loss has failed the function or sink. The consumer keeps its lock, and resumes at the stored cursor. */
 class Interruption extends Error {}
 
 /** Delivers every change under a prefix to one consumer at a time, and resumes where the last consumer stopped. */
@@ -220,7 +220,7 @@ class FeedConsumer {
         return await this.#read(deps.watch(range, { initial: true, signal }), true);
       } catch (error) {
         if (!(error instanceof Interruption) || signal.aborted) throw error;
-        this.#worker.warn('the consumer resumes at its cursor after an outage', error.cause);
+        this.#worker.warn('the consumer resumes at its cursor after an outage or a lost lock', error.cause);
       }
     }
   }

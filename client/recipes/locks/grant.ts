@@ -5,6 +5,7 @@ import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
+import { nextSerial, originOf, withOrigin } from '../../core/error-origin.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { defineHolder } from '../../core/holder.js';
@@ -82,6 +83,7 @@ export class Grant implements AsyncDisposable {
    */
   readonly slots: readonly number[];
   readonly #args: GrantArgs;
+  readonly #serial = nextSerial();
   readonly #watchTimer: Timer;
   readonly #forgetLease: (() => void) | undefined;
   readonly #forgetHolding: (() => void) | undefined;
@@ -193,7 +195,7 @@ export class Grant implements AsyncDisposable {
       this.#lease.assertAlive();
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST')) throw error;
-      throw new QuorateError('GRANT_LOST', { detail: this.#leaseLoss, cause: error });
+      throw this.#asLoss(new QuorateError('GRANT_LOST', { detail: this.#leaseLoss, cause: error }));
     }
   }
 
@@ -371,7 +373,8 @@ export class Grant implements AsyncDisposable {
     const detail =
       this.#fate === 'unproven' ? UNPROVEN : `the lock was lost while the callback ran: ${this.#loss?.detail}`;
     if (this.#fate === 'unproven') this.#args.deps.logger.warn(`may have lost the lock ${this.label}: ${detail}`);
-    return new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
+    const loss = new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
+    return this.#fate === 'unproven' ? this.#asLoss(loss) : withOrigin(loss, originOf(this.#loss));
   }
 
   /** @internal @hidden Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
@@ -492,6 +495,7 @@ export class Grant implements AsyncDisposable {
     const isLost = fate === 'lost' || fate === 'evicted';
     if (isLost || fate === 'committingExpired' || cleanup === 'afterDelay')
       this.#loss ??= new QuorateError('GRANT_LOST', { detail: fate === 'evicted' ? REMOVED : detail });
+    if (fate === 'evicted' || (event === 'leaseEnded' && !this.#lease.wasEndedByClient)) this.#asLoss(this.#loss);
     if (cleanup !== undefined) {
       if (isLost) tracer?.lost(this.#loss);
       else tracer?.released();
@@ -529,6 +533,11 @@ export class Grant implements AsyncDisposable {
       (state) => (state === undefined ? 'lost' : state.isRolledBack === true ? 'rolledBack' : 'wanted'),
       () => undefined,
     );
+  }
+
+  /** Marks `error` as due to a loss that the holder has not caused, unlike a release or an overrun of `stopTimeout`. */
+  #asLoss<Thrown>(error: Thrown): Thrown {
+    return withOrigin(error, { kind: 'loss', serial: this.#serial });
   }
 
   #reportOver(): void {

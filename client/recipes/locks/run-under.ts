@@ -1,5 +1,6 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
 import { warnIfSeconds } from '../../core/durations.js';
+import { originOf, withOrigin } from '../../core/error-origin.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { Grant } from './grant.js';
@@ -160,8 +161,8 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
         // After a loss, the call may have rejected without waiting for the callback.
         if (abandon !== undefined && grant.state === 'lost')
           reportLateError(deps.logger, `a former holder of ${grant.label}`, error);
-        await grant.leave(timeoutMs).catch(() => undefined);
-        throw withUnknownOutcome(error);
+        loss = await grant.leave(timeoutMs).catch(() => undefined);
+        throw withOrigin(withUnknownOutcome(error), originOf(loss));
       }
       throw loss;
     },

@@ -1,3 +1,4 @@
+import { originOf, withOrigin } from '../../core/error-origin.js';
 import { type ErrorFacts, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { fromCallback } from '../../calls/timeout-errors.js';
 
@@ -26,5 +27,5 @@ function withFacts(error: QuorateError, facts: ErrorFacts): QuorateError {
   if (error.constructor !== QuorateError) return Object.assign(error, facts);
   const { code, message, stack, cause } = error;
   const copy = new QuorateError(code, cause === undefined ? {} : { cause });
-  return Object.assign(copy, error, { message, stack }, facts);
+  return withOrigin(Object.assign(copy, error, { message, stack }, facts), originOf(error));
 }

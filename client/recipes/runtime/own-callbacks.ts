@@ -35,29 +35,37 @@ export class OwnCallbacks {
     }
   }
 
-  /** Whether new work must wait. A callback that a timeout or an operator has ended probably hangs, and does not count. */
+  /**
+   * Whether new work must wait. A callback that a timeout or an operator has ended probably hangs, and does not count.
+   * Neither does one that has outlasted both the return of its work, which can take a TTL, and the time limit.
+   */
   hasEarlier(work: string): boolean {
-    return this.#byWork.get(work)?.lease.wasLostInOutage === true;
+    const { lease, wait } = this.#byWork.get(work) ?? {};
+    if (lease?.wasLostInOutage !== true) return false;
+    return wait !== undefined || lease.givenUpForMs < lease.ttlMs + EARLIER_CALLBACK_MS_MAX;
   }
 
-  /** Waits until the earlier callback ends, `signal` aborts, or the first wait's time limit has passed. Never rejects. */
+  /** Waits until the earlier callback ends, `signal` aborts, or the first wait's time limit has passed. Returns the duration. */
   async waitForEarlier(
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
     work: string,
     signal: AbortSignal | undefined,
-  ): Promise<void> {
+  ): Promise<number> {
     const callback = this.#byWork.get(work);
-    if (callback?.lease.wasLostInOutage !== true) return;
+    if (callback?.lease.wasLostInOutage !== true) return 0;
+    const startedAt = clock.now();
     const { ended, until } = (callback.wait ??= {
       ended: createDeferred(),
       until: clock.now() + EARLIER_CALLBACK_MS_MAX,
     });
     await waitAtMost(clock, until - clock.now(), ended.promise, signal);
-    if (signal?.aborted === true || this.#byWork.get(work) !== callback) return;
+    const waitedMs = Math.min(clock.now() - startedAt, EARLIER_CALLBACK_MS_MAX);
+    if (signal?.aborted === true || this.#byWork.get(work) !== callback) return waitedMs;
     logger.warn(
       `${work} no longer waits for its earlier callback, which still runs after ${EARLIER_CALLBACK_MS_MAX} ms`,
     );
     this.#forget(work, callback);
+    return waitedMs;
   }
 
   #forget(work: string, callback: Callback): void {

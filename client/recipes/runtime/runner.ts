@@ -1,12 +1,13 @@
 /** Runs the callback of a job, batch, partition, cron run, `once` call or term, and classifies its end. */
 import type { Lease } from '../../api/lease.js';
 import type { ClientState } from '../../calls/caller.js';
+import { nextSerial } from '../../core/error-origin.js';
 import { type Cause, type ErrorFate, fateOf, type WorkKind } from '../../core/work-fate.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
+import { carriedCauses } from './error-causes.js';
 import type { RunningTasks } from './running-tasks.js';
 import { outlastGrace } from './under-lease.js';
-import { isUnreachable } from './unreachable.js';
 
 export interface RunnerDeps {
   readonly clock: Clock;
@@ -40,25 +41,27 @@ export type WorkEnd<Result> = { readonly fate: 'done'; readonly result: Result }
 
 /**
  * Waits for an earlier callback of the work and for the end of the outage grace, and then runs `callback`. `mayStart` is
- * called in the same tick as `callback`, and only its error rejects this call.
+ * called in the same tick as `callback`, with the time that the earlier callback has cost.
+ * Only its error rejects this call.
  */
 export async function runWork<Result>(
   deps: RunnerDeps,
   work: Work,
-  mayStart: () => boolean,
+  mayStart: (waitedMs: number) => boolean,
   callback: () => Result,
 ): Promise<WorkEnd<Awaited<Result>> | { readonly fate: 'unstarted' }> {
   const { name, lease, owner } = work;
   const { ownCallbacks } = deps.tasks;
+  let waitedMs = 0;
   if (name !== undefined && ownCallbacks.hasEarlier(name)) {
-    await ownCallbacks.waitForEarlier(deps, name, owner.stopSignal);
+    waitedMs = await ownCallbacks.waitForEarlier(deps, name, owner.stopSignal);
     if (owner.stopSignal.aborted) return { fate: 'unstarted' };
   }
   while (lease.isInGrace) {
     await outlastGrace(lease, owner.stopSignal);
     if (owner.stopSignal.aborted) return { fate: 'unstarted' };
   }
-  return mayStart() ? await runHeld(deps, work, callback) : { fate: 'unstarted' };
+  return mayStart(waitedMs) ? await runHeld(deps, work, callback) : { fate: 'unstarted' };
 }
 
 /** Like `runWork`, for a caller that has done the waits and checks while it acquired its lock. Never rejects. */
@@ -68,17 +71,18 @@ export async function runHeld<Result>(
   callback: () => Result,
 ): Promise<WorkEnd<Awaited<Result>>> {
   const { kind, name, lease } = work;
+  const started = nextSerial();
   try {
     const result = await (name === undefined ? callback() : deps.tasks.ownCallbacks.run(name, lease, callback));
     return { fate: 'done', result };
   } catch (error) {
-    const carried = isUnreachable(deps, lease, error) ? 'outage' : undefined;
+    const carried = carriedCauses(error, deps.state(), lease, started);
     const classify = (): Thrown => {
-      const causes = ([carried, work.causeOf?.(error)] as const).filter((cause) => cause !== undefined);
+      const causes = carried.concat(work.causeOf?.(error) ?? []);
       return { fate: fateOf(kind, causes, work.excuses), error, causes };
     };
     // During the outage grace, the work may be lost without the client's knowledge.
-    if (lease.isInGrace && classify().fate === 'failed' && kind === 'batch')
+    if (lease.isInGrace && classify().fate === 'failed' && fateOf(kind, ['loss']) !== 'failed')
       await outlastGrace(lease, work.owner.stopSignal);
     return classify();
   }

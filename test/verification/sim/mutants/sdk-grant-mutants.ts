@@ -266,9 +266,9 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/api/txn.ts',
-        find: "throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });",
+        find: "new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });",
         replace:
-          "throw new QuorateError('FENCED', { outcome: 'unknown', detail: 'a grant that the transaction requires is no longer held' });",
+          "new QuorateError('FENCED', { outcome: 'unknown', detail: 'a grant that the transaction requires is no longer held' });",
       },
     ],
   },

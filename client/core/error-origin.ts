@@ -1,0 +1,37 @@
+/**
+ * Records where an error of a loss or an outage arose. Origins are numbered in order, so a recipe can distinguish a lock
+ * that its callback acquired from an older one, whose loss another run of the callback would not repair.
+ */
+
+export interface Origin {
+  /** A `loss` has the number of its lock or lease. An `unavailable` error gets a number when it is created. */
+  readonly kind: 'loss' | 'unavailable';
+  readonly serial: number;
+}
+
+const origins = new WeakMap<object, Origin>();
+let serials = 0;
+
+export function nextSerial(): number {
+  return (serials += 1);
+}
+
+export function originOf(error: unknown): Origin | undefined {
+  return origins.get(error as object);
+}
+
+/** Records `origin`, if there is one and `error` is an object. Returns `error`. */
+export function withOrigin<Thrown>(error: Thrown, origin: Origin | undefined): Thrown {
+  if (origin !== undefined && typeof error === 'object' && error !== null) origins.set(error, origin);
+  return error;
+}
+
+/** Returns the origin of the first of `owners` that is no longer held. */
+export function originOfLoss(owners: readonly { assertHeld(): void }[]): Origin | undefined {
+  try {
+    for (const owner of owners) owner.assertHeld();
+    return undefined;
+  } catch (error) {
+    return originOf(error);
+  }
+}

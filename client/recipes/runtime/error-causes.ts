@@ -1,0 +1,33 @@
+/** Recognizes the errors with which an outage or a lost lock, rather than a fault of the work, ends a callback. */
+import type { Lease } from '../../api/lease.js';
+import type { ClientState } from '../../calls/caller.js';
+import { type Origin, originOf } from '../../core/error-origin.js';
+import { withCauses } from '../../core/lock-loss.js';
+import { isInGrace } from '../../core/outage-options.js';
+import { isQuorateError, isUnavailable } from '../../core/quorate-error.js';
+import { isStaleClaim } from '../../core/sql-state.js';
+import type { Cause } from '../../core/work-fate.js';
+
+/** Returns the causes that `error` carries. Its callback runs under `lease`, and started at the serial number `started`. */
+export function carriedCauses(error: unknown, state: ClientState, lease: Lease, started: number): readonly Cause[] {
+  const isConnected = state === 'connected';
+  const chain = withCauses(error);
+  const wasTaken = chain.some((one) => isQuorateError(one) && one.timeoutReason === 'held');
+  const aroseInside = (one: unknown, kind: Origin['kind'], before = Infinity): boolean => {
+    const origin = originOf(one);
+    return origin?.kind === kind && started < origin.serial && origin.serial < before;
+  };
+  // Overload and the outage of another client do not count.
+  const isOutage = (one: unknown): boolean => {
+    if (!wasTaken && aroseInside(one, 'unavailable', lease.recoverySerial)) return true;
+    if (isConnected && !lease.isInGrace) return false;
+    return isInGrace(one) || (isUnavailable(one) && (one.code !== 'DEADLINE_EXCEEDED' || !isConnected));
+  };
+  // A connected client learns of a loss from the cluster. Its stale token may be permanent, as after a loss of data.
+  const isLoss = (one: unknown): boolean =>
+    aroseInside(one, 'loss') || (!isConnected && (isQuorateError(one, 'FENCED') || isStaleClaim(one)));
+  const causes: Cause[] = [];
+  if (chain.some(isOutage)) causes.push('outage');
+  if (chain.some(isLoss)) causes.push('reportedLoss');
+  return causes;
+}

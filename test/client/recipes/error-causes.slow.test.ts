@@ -1,0 +1,145 @@
+/** Tests that a loss or an outage is no failure of the work, wherever its error arose, and that other errors are. */
+import { describe, expect, it } from 'vitest';
+import { type Client, put, QuorateError } from '../../../client/index.js';
+import { aborted, never, startWithClients, waitFor } from '../fixture.js';
+
+type Body = () => Promise<unknown>;
+/** Runs `body` as one piece of work. Resolves with a function that returns whether that work has failed. */
+type Recipe = (client: Client, body: Body, options: object) => Promise<() => Promise<boolean>>;
+
+function rejectionOf(call: Promise<unknown>): () => Promise<boolean> {
+  let hasRejected = false;
+  call.catch(() => (hasRejected = true));
+  return async () => hasRejected;
+}
+
+const RECIPES = {
+  async job(client, body, options) {
+    const queue = client.queue('q');
+    await queue.add(1);
+    queue.process(body, { attempts: 1, ...options }).catch(() => undefined);
+    return async () => (await queue.stats()).dead > 0;
+  },
+  batch: async (client, body, options) =>
+    rejectionOf(client.feed('f', { prefix: 'p/' }).consume(({ kind }) => kind === 'synced' && body(), options)),
+  term: async (client, body, options) => rejectionOf(client.election('e').lead(body, options)),
+} satisfies Record<string, Recipe>;
+const GRACE = { outageGrace: 120_000 };
+
+async function setUp(recipe: Recipe, options: object) {
+  const { cluster, client, other, sleep } = await startWithClients();
+  /** `first` is the first run of the work. Later runs return at once. */
+  const run = async (first: Body, fault: Body) => {
+    let runs = 0;
+    const hasFailed = await recipe(client, async () => ++runs === 1 && first(), options);
+    await waitFor(cluster, () => runs > 0);
+    await cluster.advance(200);
+    await fault();
+    await cluster.advance(40_000);
+    return { runs, hasFailed: await hasFailed() };
+  };
+  const outage = async (): Promise<void> => {
+    cluster.kill('m1');
+    await cluster.advance(20_000);
+    await cluster.recover();
+  };
+  const isolation = async (): Promise<void> => {
+    cluster.isolate(client);
+    await cluster.advance(20_000);
+    cluster.heal();
+  };
+  const steal = () => other.locks.request('inner', { steal: true }, () => undefined);
+  return { cluster, client, sleep, run, faults: { outage, isolation, steal } };
+}
+const [REPEATED, FAILED] = [
+  { runs: 2, hasFailed: false },
+  { runs: 1, hasFailed: true },
+];
+const throwOwn = (): Promise<never> => Promise.reject(new Error('the connection was terminated'));
+
+const NESTED: Record<string, (client: Client) => Promise<unknown>> = {
+  'hangs in locks.request': (client) => client.locks.request('inner', never),
+  'returns from run': (client) => client.mutex('inner').run(({ signal }) => aborted(signal)),
+  'throws its own error from run': (client) =>
+    client.mutex('inner').run(({ signal }) => aborted(signal).then(throwOwn)),
+  async 'requires an acquired lock'(client) {
+    const lock = await client.mutex('inner').acquire();
+    await aborted(lock.signal);
+    await client.txn().require(lock).then(put('k', 'v')).commit();
+  },
+};
+
+describe.each(Object.entries(RECIPES))('a %s', (_kind, recipe: Recipe) => {
+  describe.each(['outage', 'steal'] as const)('whose nested lock is lost in the %s', (fault) => {
+    it.each(Object.entries(NESTED))('runs again if it %s', async (_how, nested) => {
+      const { client, run, faults } = await setUp(recipe, { ttl: 60_000 });
+      expect(await run(() => nested(client), faults[fault])).toEqual(REPEATED);
+    });
+  });
+
+  it('runs again if a transaction is first to notice the steal of its nested lock', async () => {
+    const { client, run, faults } = await setUp(recipe, {});
+    const body = async (): Promise<void> => {
+      const lock = await client.mutex('inner').acquire();
+      await faults.steal();
+      await client.txn().require(lock).then(put('k', 'v')).commit();
+    };
+    expect(await run(body, async () => undefined)).toEqual(REPEATED);
+  });
+
+  it('fails with the loss of an outer lock, which another run would not get back', async () => {
+    const { client, run, faults } = await setUp(recipe, {});
+    const outer = await client.mutex('inner').acquire();
+    expect(await run(() => aborted(outer.signal).then(() => outer.assertHeld()), faults.steal)).toEqual(FAILED);
+  });
+
+  it('fails with FENCED while it certainly owns its work', async () => {
+    const { run, faults } = await setUp(recipe, GRACE);
+    expect(await run(() => Promise.reject(new QuorateError('FENCED')), faults.steal)).toEqual(FAILED);
+  });
+
+  it('runs again if it reports an outage only after that has ended', async () => {
+    const { client, sleep, run, faults } = await setUp(recipe, GRACE);
+    const body = () => sleep(1_000).then(() => client.kv.get('k').finally(() => sleep(25_000)));
+    expect(await run(body, faults.outage)).toEqual(REPEATED);
+  });
+
+  it.each([new QuorateError('FENCED'), { code: 'QF001' }, { code: '57P01' }])(
+    'runs again after $code from a successor during its outageGrace',
+    async (error) => {
+      const { sleep, run, faults } = await setUp(recipe, GRACE);
+      expect(await run(() => sleep(13_000).then(() => Promise.reject(error)), faults.isolation)).toEqual(REPEATED);
+    },
+  );
+
+  it('fails with its own error if it still owns its work after the outageGrace', async () => {
+    const { sleep, run, faults } = await setUp(recipe, GRACE);
+    expect(await run(() => sleep(13_000).then(throwOwn), faults.outage)).toEqual(FAILED);
+  });
+});
+
+describe.each([8_000, 15_000, 24_000])('a jobTimeout of %d ms with outageGrace', (jobTimeout) => {
+  it.each([false, true])('does not count the outage, and ends only a hung job (hung: %s)', async (isHung) => {
+    const { client, sleep, run, faults } = await setUp(RECIPES.job, { ...GRACE, jobTimeout });
+    const body = async (): Promise<void> => {
+      await sleep(1_000);
+      await client.kv.get('k', { timeout: 60_000 });
+      await (isHung ? never() : sleep(jobTimeout - 2_000));
+    };
+    expect(await run(body, faults.outage)).toEqual({ runs: 1, hasFailed: isHung });
+  });
+});
+
+it.each([
+  { rule: '5,35 0 * * * *', lateSeconds: 30 },
+  { rule: '5 0,2 * * * *', lateSeconds: 0 },
+])('starts the next run of $rule $lateSeconds s late if a run hangs since an outage', async ({ rule, lateSeconds }) => {
+  const { cluster, client, faults } = await setUp(RECIPES.job, {});
+  let runs = 0;
+  await client.cron('c', { rule, timezone: 'UTC', missed: 'skip' }, () => ++runs === 1 && never());
+  await waitFor(cluster, () => runs > 0);
+  await faults.isolation();
+  await cluster.advance(140_000);
+  const next = (await client.schedules.history('c')).find(({ state }) => state === 'succeeded');
+  expect(Math.floor((Number(next?.startedAt) - Number(next?.scheduledAt)) / 1_000)).toBe(lateSeconds);
+});
