@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict';
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import { type Grant, isLockLost } from '../../client/index.js';
 import { fenced, type SqlPool } from '../../client/integrations/fence/index.js';
 import type { PgPool } from '../../client/integrations/fence/postgres.js';
 import { explore, trackCalls } from '../../testing/index.js';
+import { startCluster } from '../client/fixture.js';
 import { finish, OPTIONS } from './instance-fixture.js';
 
 const guide = readFileSync(new URL('../../docs/guides/testing.md', import.meta.url), 'utf8');
@@ -79,5 +81,66 @@ describe('explore', () => {
     expect(await run(5)).toMatchObject({ warnings: [], faultPoints: { reached: 2, tried: 2 } });
     await run(60);
     expect(outcomes.size).toBe(CALLS + 1);
+  });
+});
+
+describe('explore with a tracked pool below an ORM', () => {
+  const lazyQuery = library('(pool, query) => ({ then: (...handlers) => pool.query(query).then(...handlers) })');
+
+  async function run(seeds: number, first: string, queryOf = (text: string): unknown => text) {
+    const failed = new Set<number>();
+    const report = await explore({ ...OPTIONS, seeds, faults: [], callFailures: true }, async (cluster) => {
+      const pool = trackCalls(cluster, { query: async () => undefined });
+      const texts = ['BEGIN', first, `UPDATE t SET n = ${cluster.seed}, s = '${'x'.repeat(cluster.seed)}'`, 'COMMIT'];
+      await finish(cluster, 'a', async () => {
+        for (const [index, text] of texts.entries())
+          await Promise.resolve(lazyQuery(pool, queryOf(text))).catch(() => failed.add(index));
+      });
+    });
+    return { ...report, failed: failed.size };
+  }
+
+  it.each([
+    ['a string', undefined],
+    ['an object', (text: string) => ({ text })],
+  ])('tries each statement that is %s, whatever its values', async (_, queryOf) => {
+    const report = await run(16, 'SELECT quorate_claim($1, $2)', queryOf);
+    expect(report).toMatchObject({ warnings: [], faultPoints: { reached: 8, tried: 8 }, failed: 4 });
+  });
+
+  it('names a statement that too few seeds have not tried', async () => {
+    const { warnings } = await run(3, 'SELECT quorate_claim($1, $2)');
+    expect(warnings).toEqual([expect.stringMatching(/at the statement "[A-Z]+.*Run more seeds/)]);
+  });
+
+  it('keeps the fault points of a service without a claim', async () => {
+    expect((await run(5, 'SELECT 1')).faultPoints).toEqual({ reached: 2, tried: 0 });
+  });
+});
+
+describe('a tracked call inside another tracked call', () => {
+  // With a real second for each query, this test would exceed its timeout.
+  it('takes its virtual millisecond without blocking the outer call', { timeout: 30_000 }, async () => {
+    const cluster = await startCluster(OPTIONS);
+    const pool = trackCalls(cluster, { query: async () => undefined });
+    const db = trackCalls(cluster, { select: () => Promise.resolve().then(() => pool.query()) });
+    const elapsed = await finish(cluster, 'a', async () => {
+      const start = cluster.now;
+      for (let count = 0; count < 40; count += 1) await db.select();
+      return cluster.now - start;
+    });
+    expect(elapsed).toBeCloseTo(80);
+  });
+
+  it('does not let virtual time run ahead of the other I/O of the outer call', async () => {
+    const cluster = await startCluster(OPTIONS);
+    const log = trackCalls(cluster, async () => undefined);
+    const save = trackCalls(cluster, () => (void log(), sleep(150)));
+    const elapsed = await finish(cluster, 'a', async () => {
+      const start = cluster.now;
+      await save();
+      return cluster.now - start;
+    });
+    expect(elapsed).toBeLessThan(3);
   });
 });

@@ -1,6 +1,7 @@
 /** The fault points that the seeds of one `explore` call have reached, and which faults they have tried at each. */
 import type { FaultPointCounts } from '../api.js';
 import { canFail, type Step } from '../steps/process-steps.js';
+import { isClaim, statementPlace } from '../steps/statement.js';
 import type { Kind } from './faults.js';
 
 /** One kind of fault at one point. */
@@ -45,6 +46,8 @@ export class Coverage {
   coincidences = 0;
   readonly #pairs = new Map<string, Pair>();
   readonly #asyncCalls = new Set<string>();
+  /** Statements are points only in a service that claims a fence in SQL, so that released tests keep their faults. */
+  #hasClaims = false;
   #run = 0;
   #lastSiteRun = -Infinity;
 
@@ -121,12 +124,18 @@ export class Coverage {
       if (this.#asyncCalls.size < ASYNC_CALLS_MAX) this.#asyncCalls.add(callOf(step.call));
       this.reach({ ...step.call, mayBeSynchronous: false }, kinds, isHolder);
     }
-    const point = pointOf(step);
+    if (!this.#hasClaims && isClaim(step.place)) {
+      this.#hasClaims = true;
+      for (const [key, pair] of this.#pairs) if (statementPlace(pair.step.place) !== undefined) this.#pairs.delete(key);
+    }
+    const place = this.#hasClaims ? statementPlace(step.place) : undefined;
+    const placed = place === undefined ? step : { ...step, place };
+    const point = pointOf(placed);
     const isAddable = step.mayBeSynchronous !== true && this.#pairs.size < PAIRS_MAX;
     return kinds.flatMap((kind) => {
       const key = `${kind} ${point}`;
       if (!isUseful(kind, step) || (!isAddable && !this.#pairs.has(key))) return [];
-      const pair = this.#pairs.get(key) ?? newPair(point, kind, step);
+      const pair = this.#pairs.get(key) ?? newPair(point, kind, placed);
       this.#pairs.set(key, pair);
       pair.rank = Math.min(pair.rank, rankOf(step, kind, isHolder));
       if (pair.lastRun < this.#run) pair.runs += 1;

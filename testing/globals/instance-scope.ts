@@ -1,4 +1,5 @@
 /** Gives the instances of one cluster their globals. The replacements are shared by all clusters that are open. */
+import { currentNesting } from '../io/nesting.js';
 import { watchLockChecks } from '../steps/lock-checks.js';
 import { endIteration } from '../virtual/event-loop.js';
 import { currentInstance, type Instance } from './instance.js';
@@ -42,6 +43,7 @@ export class InstanceScope {
     removeSigtermListeners((owner) => this.#instances.has(owner));
     if (openScopes.size === 0) {
       currentInstance.disable();
+      currentNesting.disable();
       restoreLockChecks?.();
       restoreLockChecks = undefined;
     }

@@ -1,7 +1,8 @@
 /**
  * The pending calls of wrapped dependencies. The whole cluster stands still during a call, so a database receives the
  * instances' calls in the same order in every run. But a call can also wait for the cluster, as for the row lock of a
- * paused instance. So a call that takes long counts as blocked, and virtual time continues beside it.
+ * paused instance. So a call that takes long counts as blocked, and virtual time continues beside it. So does
+ * a call whose inner call has a result, which only virtual time delivers.
  */
 import * as timers from 'node:timers';
 import type { Timer } from '../../client/index.js';
@@ -10,6 +11,7 @@ import { currentInstance } from '../globals/instance.js';
 import type { InstanceWarnings } from '../instance-warnings.js';
 import type { Scheduler } from '../scheduler.js';
 import type { SimProcess } from '../virtual/process.js';
+import { currentNesting, type Nesting } from './nesting.js';
 
 /** Captured at import, because a test may install fake timers. */
 const { setTimeout, clearTimeout } = timers;
@@ -37,14 +39,20 @@ interface Connection {
   readonly isOwn?: boolean;
 }
 
-interface Call {
+interface CallOptions {
+  /** For a call with a callback: called instead of `deliver` if the callback is not called in time. */
+  readonly giveUp?: (() => void) | undefined;
+  readonly nesting?: Nesting;
+  /** The nesting of the tracked call that has made this call. */
+  readonly outer?: Nesting | undefined;
+}
+
+interface Call extends CallOptions {
   readonly owner: Owner;
   /** Set when the call has finished. */
   deliver?: () => void;
   /** Set once the call counts as blocked: the real time that it has got while no process was paused. */
   blockedMs?: number;
-  /** For a call with a callback: called instead of `deliver` if the callback is not called in time. */
-  readonly giveUp: (() => void) | undefined;
 }
 
 /** Lets virtual time pass while a call waits for the application, as a transaction does for its callback. */
@@ -73,8 +81,9 @@ export class RealCalls {
   }
 
   /** Calls `deliver` in virtual time after `work` has settled. Concurrent calls finish in the order of their starts. */
-  add(work: Promise<unknown>, owner: Owner, deliver: () => void, giveUp?: () => void): PendingIo {
-    const call: Call = { owner, giveUp };
+  add(work: Promise<unknown>, owner: Owner, deliver: () => void, options: CallOptions = {}): PendingIo {
+    const call: Call = { owner, ...options };
+    const { nesting, outer } = options;
     let isSuspended = false;
     const resume = (): void => {
       if (!isSuspended) return;
@@ -90,12 +99,25 @@ export class RealCalls {
       this.#onFinished?.();
     };
     const finish = (): void => {
-      call.deliver = deliver;
+      if (outer !== undefined) outer.undelivered += 1;
+      call.deliver = () => {
+        deliver();
+        if (outer !== undefined && --outer.undelivered === 0) outer.onDelivered?.();
+      };
       resume();
       this.closeOrphans();
       this.#onFinished?.();
       this.#hold();
     };
+    if (nesting !== undefined) {
+      // The call may have I/O of its own. Virtual time waits for that only once, because the call may poll forever.
+      nesting.onDelivered = () => {
+        delete nesting.onDelivered;
+        if (!this.#calls.includes(call)) return;
+        delete call.blockedMs;
+        this.#hold();
+      };
+    }
     if (this.#calls.push(call) > PENDING_CALLS_MAX) {
       const message = `${this.#calls.length} calls of trackCalls are pending, at most ${PENDING_CALLS_MAX}`;
       this.#scheduler.fail(new TestClusterError('STALLED', message));
@@ -139,13 +161,14 @@ export class RealCalls {
   }
 
   #hold(): void {
-    this.#waiting ??= currentInstance.run(undefined, () => this.#waitForCalls());
+    this.#waiting ??= currentInstance.run(undefined, () => currentNesting.run(undefined, () => this.#waitForCalls()));
   }
 
   async #waitForCalls(): Promise<void> {
     const thaw = this.#scheduler.freeze();
     const isPending = ({ deliver }: Call): boolean => deliver === undefined;
-    const isNew = (call: Call): boolean => isPending(call) && call.blockedMs === undefined;
+    const isNew = (call: Call): boolean =>
+      isPending(call) && call.blockedMs === undefined && (call.nesting?.undelivered ?? 0) === 0;
     this.#stride?.cancel();
     do {
       await this.#untilNone(isNew, this.#blockedAfterMs());

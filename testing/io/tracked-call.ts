@@ -9,6 +9,7 @@ import { currentPlace } from '../steps/place.js';
 import { brokenConnection, type Step } from '../steps/process-steps.js';
 import type { SimProcess } from '../virtual/process.js';
 import type { CallbackProxies, CallbackUser } from './callback-proxies.js';
+import { currentNesting, type Nesting } from './nesting.js';
 import type { PendingIo, RealCalls } from './real-calls.js';
 import {
   aborterOf,
@@ -48,6 +49,8 @@ export class TrackedCall implements CallbackUser {
   hasCalledBack = false;
   readonly #deps: CallDeps;
   readonly #instance: Instance | undefined = currentInstance.getStore();
+  readonly #outer = this.#instance === undefined ? currentNesting.getStore() : undefined;
+  readonly #nesting: Nesting = { undelivered: 0 };
   /** Counts the synchronous calls of the process. */
   readonly #synchronousCalls: { count: number };
   readonly #step: Step | undefined;
@@ -106,7 +109,7 @@ export class TrackedCall implements CallbackUser {
     runningMethods += 1;
     try {
       // Outside of the instance, the dependency gets real timers.
-      return currentInstance.run(undefined, () => invoke(...given));
+      return currentInstance.run(undefined, () => currentNesting.run(this.#nesting, invoke, ...given));
     } finally {
       runningMethods -= 1;
       this.form = 'done';
@@ -179,7 +182,11 @@ export class TrackedCall implements CallbackUser {
       });
     };
     steps?.ioStarted();
-    this.#pending = calls.add(work, process, () => (process === undefined ? settle() : process.run(settle)), giveUp);
+    this.#pending = calls.add(work, process, () => (process === undefined ? settle() : process.run(settle)), {
+      giveUp,
+      nesting: this.#nesting,
+      outer: this.#outer,
+    });
     if (this.#running > 0) this.#pending.suspend();
   }
 

@@ -11,6 +11,8 @@ export interface Place {
   readonly text: string;
   /** True if the stack has no frame of the application, so that the place may stand for many. */
   readonly isUnknown?: boolean;
+  /** The SQL of a query without its values, or `connect`. */
+  readonly statement?: string;
   /** True if a helper of Quorate, such as `fenced`, has called without a frame of the application. */
   readonly isInternal?: boolean;
 }

@@ -2,6 +2,7 @@
 import type { Scheduler } from '../scheduler.js';
 import type { SimProcess } from '../virtual/process.js';
 import { currentPlace, type Place } from './place.js';
+import { withStatement } from './statement.js';
 
 /**
  * - `timer`: a timer is about to fire.
@@ -82,8 +83,14 @@ export class ProcessSteps {
   callStep(
     facts: Pick<Step, 'mayBeSynchronous' | 'canFail' | 'isNested' | 'method' | 'hasCallback'>,
     place: Place = currentPlace(),
+    args: readonly unknown[] = [],
   ): Step {
-    return { kind: 'call', place, isAfterCheck: this.#check !== undefined, ...facts };
+    return {
+      kind: 'call',
+      place: withStatement(place, facts.method, args),
+      isAfterCheck: this.#check !== undefined,
+      ...facts,
+    };
   }
 
   /** Lets the call of the current step fail. */
