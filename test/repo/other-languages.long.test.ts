@@ -9,7 +9,7 @@ import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.j
 import type { Pool } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
-import { createFences, fenced } from '../../client/integrations/fence/index.js';
+import { fenced } from '../../client/integrations/fence/index.js';
 import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
 import { openPool } from '../client/integrations/fence/postgres-register.js';
 import { unheld } from '../client/integrations/fence/two-holders.js';
@@ -62,7 +62,7 @@ describe.runIf(hasTools && requireDatabase('postgres'))('the guide to other lang
     await writeFile(join(project, 'worker.py'), withPorts(/```python\n(.*?)```/s.exec(page)?.[1]));
     client = await connect(cluster().endpoints, { timeout: 60_000 });
     pool = openPool(postgres());
-    await createFences(pool);
+    await pool.query(await readFile(join(project, 'node_modules/quorate/dist/fence.sql'), 'utf8'));
     await pool.query('CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL)');
     await runBlock('stubs');
   });
