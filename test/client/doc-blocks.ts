@@ -34,6 +34,7 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - `<!-- docs: grants -->`: runs against Quorate only
  * - `<!-- docs: databases -->`: needs PostgreSQL, MariaDB or Redis
  * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.gate.long.test.ts
+ * - `<!-- docs: orms -->`: needs an ORM, and runs in fence/orms
  * - `<!-- docs: shutdown -->`: runs until SIGTERM, in shutdown-guide.long.test.ts
  * - `<!-- docs: shows -->`: is not run
  */
