@@ -1,14 +1,15 @@
 import { setMaxListeners } from 'node:events';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import { checkObject } from '../core/argument-types.js';
-import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
+import type { DisconnectOptions } from '../core/disconnect-options.js';
 import { describeTimeouts } from '../calls/timeout-errors.js';
 import { nextSerial, withOrigin } from '../core/error-origin.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
 import { elapsedAtMost, type LeaseState, type Moment, momentOf } from '../core/lease-deadline.js';
-import { inGrace, outageGraceOf, type OutageOptions } from '../core/outage-options.js';
+import { type LeaseTerms, leaseTermsOf } from '../core/lease-terms.js';
+import { inGrace, type OutageOptions } from '../core/outage-options.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
@@ -27,19 +28,18 @@ import { type GraceTerms, OutageGrace } from './outage-grace.js';
 export interface LeaseGrantOptions extends CallOptions, DisconnectOptions, OutageOptions {
   /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
   readonly ttl: number;
-  /** @internal */
-  readonly [CHOSEN_ID]?: LeaseId | undefined;
-  /** @internal */
-  readonly [IS_UNUSED]?: () => boolean;
 }
 
 /** @deprecated Use `LeaseGrantOptions`. */
 export interface GrantOptions extends LeaseGrantOptions {}
 
-/** @internal Marks the options of a grant whose lease ID the client has chosen. */
-export const CHOSEN_ID = Symbol('chosen lease ID');
-/** @internal Names a function that reports whether the lease holds nothing, so that its loss needs no warning. */
-export const IS_UNUSED = Symbol('is unused');
+/** What the pool knows about a lease that it requests. */
+export interface PooledLease {
+  /** The lease ID that the client has chosen. */
+  readonly id: LeaseId | undefined;
+  /** Reports whether the lease holds nothing, so that its loss needs no warning. */
+  isUnused(): boolean;
+}
 
 /** The longest time that `grant` waits for a lease to be bound to its connection. Binding then continues in the background. */
 const BINDING_WAIT_MS_MAX = 1_000;
@@ -52,7 +52,7 @@ const NO_OUTAGE_GRACE_WARNING =
   'outageGrace applies only in this client: the server is etcd, or the cluster cannot reach feature level 8, ' +
   'so the leader does not wait for clients after an outage';
 
-const GRACE_EXPIRED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
+const NOT_RECONNECTED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
 
 export interface LeaseDeps extends OptionPolicy, RevokerDeps {
   /** The client's default call timeout. */
@@ -67,7 +67,7 @@ interface LeaseArgs {
   readonly revoker: LeaseRevoker;
   readonly kept: HeldLease;
   readonly revision: Revision;
-  readonly graceMs: number | undefined;
+  readonly reconnectMs: number | undefined;
   readonly outage: GraceTerms | undefined;
 }
 
@@ -154,7 +154,7 @@ export class Lease implements AsyncDisposable {
 
   /** @internal The grace period of `releaseOnDisconnect`, or undefined without that option. */
   get graceMs(): number | undefined {
-    return this.#args.graceMs;
+    return this.#args.reconnectMs;
   }
 
   /** @internal */
@@ -252,17 +252,17 @@ export class Lease implements AsyncDisposable {
    * the function is called. With `releaseOnDisconnect`, the connection may have broken unnoticed after the last renewal.
    */
   proveAlive(): () => boolean {
-    const { graceMs, deps } = this.#args;
+    const { reconnectMs, deps } = this.#args;
     const isHeld = this.state === 'held';
-    if (graceMs === undefined) return () => isHeld && this.#loss !== 'early';
+    if (reconnectMs === undefined) return () => isHeld && this.#loss !== 'early';
     const at = momentOf(deps.clock);
-    return () => isHeld && this.#loss !== 'early' && elapsedAtMost(this.#renewedAt, at) < graceMs;
+    return () => isHeld && this.#loss !== 'early' && elapsedAtMost(this.#renewedAt, at) < reconnectMs;
   }
 
   /** @internal Renews a lease with `releaseOnDisconnect` early, so that `proveAlive` keeps succeeding. */
   refreshProof(): void {
-    const { graceMs = Infinity, deps } = this.#args;
-    if (deps.clock.now() - this.#renewedAt.now > graceMs / 2) deps.leaseKeeper.verify(this.#kept);
+    const { reconnectMs = Infinity, deps } = this.#args;
+    if (deps.clock.now() - this.#renewedAt.now > reconnectMs / 2) deps.leaseKeeper.verify(this.#kept);
   }
 
   /** @internal */
@@ -281,7 +281,7 @@ export class Lease implements AsyncDisposable {
   onLost(): void {
     this.#loss = elapsedAtMost(this.#renewedAt, momentOf(this.#args.deps.clock)) < this.ttlMs ? 'early' : 'onTime';
     this.#wasLostInOutage = this.#loss === 'onTime' || this.isDisconnected || this.#args.deps.state() !== 'connected';
-    this.end(this.isDisconnected ? GRACE_EXPIRED : 'it was not renewed in time, or the cluster has removed it');
+    this.end(this.isDisconnected ? NOT_RECONNECTED : 'it was not renewed in time, or the cluster has removed it');
   }
 
   /** @internal @hidden Makes `giveUp` wait until finished work is recorded. Call the returned function once, afterward. */
@@ -393,16 +393,23 @@ export class Leases {
     const { ttl, releaseOnDisconnect, outageGrace, ...options } = settings;
     checkOptions(this.#deps, 'client.lease.grant', options, GRANT_OPTIONS);
     checkMs('ttl', ttl);
+    return await this.grantWith(leaseTermsOf({ ttl, releaseOnDisconnect, outageGrace }), options);
+  }
+
+  /** @internal @hidden */
+  async grantWith(
+    { ttl, reconnectMs, outageGraceMs }: LeaseTerms,
+    options: CallOptions,
+    pooled?: PooledLease,
+  ): Promise<Lease> {
     warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'ttl', ttl);
-    const graceMs = graceOf({ releaseOnDisconnect });
-    const outageGraceMs = outageGraceOf({ releaseOnDisconnect, outageGrace });
-    warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'outageGrace', outageGrace);
+    warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'outageGrace', outageGraceMs);
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#deps.clock);
     const granted = {
-      ...(await this.#request(ttl, outageGraceMs, options[CHOSEN_ID], options)),
+      ...(await this.#request(ttl, outageGraceMs, pooled?.id, options)),
       sent,
-      graceMs,
+      reconnectMs,
       outageGraceMs,
     };
     const { id, ttlMs, revision } = granted;
@@ -412,7 +419,7 @@ export class Leases {
     const outage = outageGraceMs === undefined ? undefined : { ms: outageGraceMs, isStored: granted.hasOutageGrace };
     if (outage?.isStored === false) warnOnce(this.#deps.logger, NO_OUTAGE_GRACE_WARNING, NO_OUTAGE_GRACE_WARNING);
     const bound = createDeferred<void>();
-    const report = (event: LeaseEvent): void => this.#onEvent(event, options[IS_UNUSED]?.());
+    const report = (event: LeaseEvent): void => this.#onEvent(event, pooled?.isUnused());
     const kept: HeldLease = this.#keeper.keep(granted, {
       onBinding: (isBound) => {
         if (!isBound) warnOnce(this.#deps.logger, UNBOUND_WARNING, UNBOUND_WARNING);
@@ -434,14 +441,14 @@ export class Leases {
         if (hasLocks) void lease.giveUp();
       },
     });
-    const lease: Lease = new Lease({ deps: this.#deps, revoker: this.#revoker, kept, revision, graceMs, outage });
+    const lease: Lease = new Lease({ deps: this.#deps, revoker: this.#revoker, kept, revision, reconnectMs, outage });
     this.#held.set(id, lease);
     onAbort(lease.signal, () => {
       this.#held.delete(id);
       bound.resolve();
     });
     this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, requestedMs: ttl, askedMs: ttl });
-    if (graceMs !== undefined) {
+    if (reconnectMs !== undefined) {
       // Without this wait, a process that dies right after it has acquired a lock would keep the lock for the whole TTL.
       const { clock } = this.#deps;
       const leftMs = Math.max(0, sent.now + (options.timeout ?? Infinity) - clock.now());
@@ -449,7 +456,7 @@ export class Leases {
       if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     }
     try {
-      if (graceMs !== undefined && options.signal?.aborted === true)
+      if (reconnectMs !== undefined && options.signal?.aborted === true)
         throw new QuorateError('CANCELED', { outcome: 'applied', cause: options.signal.reason });
       // The lease may have expired while the response was on its way.
       if (lease.isInGrace) lease.end('it expired before the response arrived');

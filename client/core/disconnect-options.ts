@@ -12,17 +12,17 @@ export interface DisconnectOptions {
   readonly releaseOnDisconnect?: boolean | { readonly grace: number } | undefined;
 }
 
-const GRACE_MS = 500;
-const GRACE_MS_MIN = 100;
-const GRACE_MS_MAX = 60_000;
+const RECONNECT_MS = 500;
+const RECONNECT_MS_MIN = 100;
+const RECONNECT_MS_MAX = 60_000;
 
 /** Returns the grace period in milliseconds, or undefined if the option is off. Throws INVALID_ARGUMENT. */
-export function graceOf({ releaseOnDisconnect: option }: DisconnectOptions): number | undefined {
+export function reconnectMsOf({ releaseOnDisconnect: option }: DisconnectOptions): number | undefined {
   if (option === undefined || option === false) return undefined;
-  if (option === true) return GRACE_MS;
+  if (option === true) return RECONNECT_MS;
   if (typeof option !== 'object' || option === null)
     throw invalid('releaseOnDisconnect must be a boolean or { grace }', option);
   checkOptions(DEFAULT_POLICY, 'releaseOnDisconnect', option, { grace: true }, rejectAll);
-  checkInteger('releaseOnDisconnect.grace, in milliseconds,', option.grace, GRACE_MS_MIN, GRACE_MS_MAX);
+  checkInteger('releaseOnDisconnect.grace, in milliseconds,', option.grace, RECONNECT_MS_MIN, RECONNECT_MS_MAX);
   return option.grace;
 }

@@ -26,7 +26,7 @@ interface Bond<Stream> {
 }
 
 export class LeaseBinding<Stream extends object> {
-  readonly graceMs: number;
+  readonly reconnectMs: number;
   #sequence = 0n;
   #acknowledged = 0n;
   /** The epoch in the response to the newest acknowledged renewal, or '' if it had none. */
@@ -37,8 +37,8 @@ export class LeaseBinding<Stream extends object> {
   /** The renewals that can still start the grace period, oldest first. Each acknowledgment removes the older ones. */
   #bonds: readonly Bond<Stream>[] = [];
 
-  constructor(graceMs: number) {
-    this.graceMs = graceMs;
+  constructor(reconnectMs: number) {
+    this.reconnectMs = reconnectMs;
   }
 
   /** Whether the leader can bind the lease to a pair of streams. */
@@ -76,7 +76,7 @@ export class LeaseBinding<Stream extends object> {
     return (stream) => {
       const number = bond.streams.indexOf(stream) + 1;
       const epoch = bond.streams.length > 1 ? `${bond.epoch}${number}` : bond.epoch;
-      return { graceMs: this.graceMs, sequence: bond.sequence, epoch: number === 0 ? '' : epoch };
+      return { graceMs: this.reconnectMs, sequence: bond.sequence, epoch: number === 0 ? '' : epoch };
     };
   }
 

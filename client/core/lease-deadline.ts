@@ -11,7 +11,7 @@ import type { Clock } from '../lib/clock.js';
 export const CLOCK_DRIFT = 0.01;
 
 /** The share of a grace period on which the client relies. The member may have seen the connection close earlier. */
-const GRACE_SHARE = 0.9;
+const RECONNECT_SHARE = 0.9;
 
 /** One instant, read from the monotonic clock (`now`) and the wall clock (`wall`). */
 export interface Moment {
@@ -43,15 +43,15 @@ export class LeaseDeadline {
   #sent: Moment;
   #ttlMs: number;
   #isLost = false;
-  readonly #graceMs: number;
+  readonly #reconnectMs: number;
   readonly #outageGraceMs: number;
   /** When the connection to which the lease was bound broke, unless a renewal has succeeded since. */
   disconnectedAt: Moment | undefined;
 
   /** `sent` is the time just before the first attempt to grant the lease, and `ttlMs` is the granted TTL. */
-  constructor(sent: Moment, ttlMs: number, graceMs = Infinity, outageGraceMs = 0) {
+  constructor(sent: Moment, ttlMs: number, reconnectMs = Infinity, outageGraceMs = 0) {
     this.#outageGraceMs = outageGraceMs;
-    this.#graceMs = graceMs * GRACE_SHARE;
+    this.#reconnectMs = reconnectMs * RECONNECT_SHARE;
     this.#sent = sent;
     this.#ttlMs = ttlMs;
   }
@@ -96,8 +96,8 @@ export class LeaseDeadline {
 
   /** The monotonic time from which the cluster may have ended the lease. */
   get expiresAt(): number {
-    const graceEndsAt = (this.disconnectedAt?.now ?? Infinity) + this.#graceMs;
-    return Math.min(graceEndsAt, this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT));
+    const reconnectBy = (this.disconnectedAt?.now ?? Infinity) + this.#reconnectMs;
+    return Math.min(reconnectBy, this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT));
   }
 
   #remaining(at: Moment): number {
@@ -107,6 +107,6 @@ export class LeaseDeadline {
     const leftMs = this.#ttlMs * (1 - CLOCK_DRIFT) - elapsed;
     const from = this.disconnectedAt;
     if (from === undefined) return leftMs;
-    return Math.min(leftMs, this.#graceMs - Math.max(at.now - from.now, at.wall - from.wall));
+    return Math.min(leftMs, this.#reconnectMs - Math.max(at.now - from.now, at.wall - from.wall));
   }
 }

@@ -1,5 +1,5 @@
 /** The option `outageGrace`, which leases, locks and workers share. */
-import { type DisconnectOptions, graceOf } from './disconnect-options.js';
+import { type DisconnectOptions, reconnectMsOf } from './disconnect-options.js';
 import { checkInteger } from './numbers.js';
 import { invalidArgument, QuorateError } from './quorate-error.js';
 
@@ -22,7 +22,7 @@ export function outageGraceOf(options: OutageOptions & DisconnectOptions): numbe
   const { outageGrace } = options;
   if (outageGrace === undefined || outageGrace === 0) return undefined;
   checkInteger('outageGrace, in milliseconds,', outageGrace, 0, OUTAGE_GRACE_MS_MAX);
-  if (graceOf(options) === undefined) return outageGrace;
+  if (reconnectMsOf(options) === undefined) return outageGrace;
   throw invalidArgument(
     `outageGrace (${outageGrace}) cannot be combined with releaseOnDisconnect, which ends the lease when an outage begins`,
   );

@@ -116,6 +116,7 @@ const txn: Rows<Txn> = {
 };
 
 const mutex: Rows<Mutex> = {
+  acquireToRun: null,
   acquire: (client) => () => client.mutex(BUSY).acquire(),
   tryAcquire: (client) => () => client.mutex(fresh()).tryAcquire(),
   run: (client) => () => client.mutex(fresh(), { keepFor: 60_000 }).run((grant) => aborted(grant.signal)),

@@ -16,8 +16,8 @@ import { pause, waitAtMost } from '../waiting.js';
 import { PROBE_MS, type ProbeResult } from './probe.js';
 
 /** Once an endpoint has responded, `connect` waits for silent endpoints twice as long as that took, within these limits. */
-const CONNECT_GRACE_MIN_MS = 200;
-const CONNECT_GRACE_MAX_MS = 1_000;
+const PROBE_WAIT_MIN_MS = 200;
+const PROBE_WAIT_MAX_MS = 1_000;
 /** The interval between the probes of an endpoint that is down or belongs to another cluster. */
 const REPROBE_MS = 5_000;
 /** How long a response verifies its connection. An idle connection can reconnect to another cluster without notice. */
@@ -88,9 +88,9 @@ export class ClusterGuard {
     const { endpoints, clock, connections } = this.#deps;
     if (endpoints.length === 1) return;
     const elapsedMs = clock.now() - (this.#opening?.startedAt ?? 0);
-    const graceMs = Math.min(Math.max(2 * elapsedMs, CONNECT_GRACE_MIN_MS), CONNECT_GRACE_MAX_MS);
+    const probeWaitMs = Math.min(Math.max(2 * elapsedMs, PROBE_WAIT_MIN_MS), PROBE_WAIT_MAX_MS);
     const unknown = endpoints.filter((address) => this.#sightings.get(address)?.hasLeader !== true);
-    await waitAtMost(clock, graceMs, Promise.all(unknown.map((address) => this.#probe(address))), signal);
+    await waitAtMost(clock, probeWaitMs, Promise.all(unknown.map((address) => this.#probe(address))), signal);
     // An endpoint that has sent any bytes is only slow.
     const slow = unknown.map((address) => connections.to(address)).filter(({ bytesReceived }) => bytesReceived > 0);
     await Promise.all(slow.map(async (connection) => this.#probes.get(connection)));

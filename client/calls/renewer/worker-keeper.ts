@@ -39,13 +39,13 @@ export class WorkerLease implements HeldLease {
   #isOver = false;
 
   constructor(granted: GrantedLease, slot: number, table: LeaseTable, events: LeaseEvents) {
-    const { id, sent, ttlMs, graceMs, outageGraceMs } = granted;
+    const { id, sent, ttlMs, reconnectMs, outageGraceMs } = granted;
     this.id = id;
     this.slot = slot;
     this.events = events;
     this.#table = table;
-    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs, outageGraceMs);
-    this.hasBinding = graceMs !== undefined;
+    this.#deadline = new LeaseDeadline(sent, ttlMs, reconnectMs, outageGraceMs);
+    this.hasBinding = reconnectMs !== undefined;
     this.hasOutageGrace = outageGraceMs !== undefined;
     // Defer the first check, so that `onLost` cannot fire before the caller has received the lease.
     this.#timer = sharedClock.setTimer(() => this.#check(), 0);

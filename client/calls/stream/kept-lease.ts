@@ -37,7 +37,7 @@ export interface GrantedLease {
   readonly sent: Moment;
   readonly ttlMs: number;
   /** The grace period of `releaseOnDisconnect`, or undefined without that option. */
-  readonly graceMs?: number | undefined;
+  readonly reconnectMs?: number | undefined;
   readonly outageGraceMs?: number | undefined;
 }
 
@@ -74,11 +74,11 @@ export class KeptLease implements HeldLease {
   /** Undefined without `releaseOnDisconnect`. */
   readonly binding: LeaseBinding<object> | undefined;
 
-  constructor({ id, sent, ttlMs, graceMs, outageGraceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
+  constructor({ id, sent, ttlMs, reconnectMs, outageGraceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
     this.id = id;
     this.hasOutageGrace = outageGraceMs !== undefined;
-    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs, outageGraceMs);
-    this.binding = graceMs === undefined ? undefined : new LeaseBinding(graceMs);
+    this.#deadline = new LeaseDeadline(sent, ttlMs, reconnectMs, outageGraceMs);
+    this.binding = reconnectMs === undefined ? undefined : new LeaseBinding(reconnectMs);
     this.#acknowledged = sent;
     this.#clock = clock;
     this.#events = events;
@@ -120,7 +120,7 @@ export class KeptLease implements HeldLease {
 
   /** The longest delay between two new streams that leaves this lease several tries. Infinity unless it is overdue. */
   get retryMsMax(): number {
-    if (this.isDisconnected) return Math.min(this.ttlMs / 12, (this.binding?.graceMs ?? Infinity) / 3);
+    if (this.isDisconnected) return Math.min(this.ttlMs / 12, (this.binding?.reconnectMs ?? Infinity) / 3);
     // Timers of Node.js can fire a millisecond early.
     return this.#clock.now() + 2 >= this.#deadline.renewAt + this.responseTimeoutMs ? this.ttlMs / 12 : Infinity;
   }

@@ -27,7 +27,7 @@ const RESPONDING_STATES: ReadonlySet<string> = new Set(['serving', 'congested', 
 /** The delay before a renewal that `mayRenew` postponed is tried again. */
 const RETRY_MS = 50;
 /** Shortens the backoff between two members while a grace period runs. */
-const GRACE_RETRY_MS = 10;
+const RECONNECT_RETRY_MS = 10;
 /** The interval between the logins of a client with bound leases. Tokens last five minutes by default. */
 const LOGIN_INTERVAL_MS = 4 * 60_000;
 const LOGIN_RETRY_MS = 10_000;
@@ -92,7 +92,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
         else this.#former.set(stream, new Set(leases));
       },
       delayMsMax: (hasLinks) => {
-        if (!hasLinks && [...this.#bound].some((lease) => lease.isDisconnected)) return GRACE_RETRY_MS;
+        if (!hasLinks && [...this.#bound].some((lease) => lease.isDisconnected)) return RECONNECT_RETRY_MS;
         return this.leases.reduce((least, lease) => Math.min(least, lease.retryMsMax), Infinity);
       },
       // The other leases share the dial of the lease that expires first.

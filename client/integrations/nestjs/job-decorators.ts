@@ -1,5 +1,5 @@
 /** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
-import { graceOf } from '../../core/disconnect-options.js';
+import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
@@ -74,7 +74,7 @@ export function ClusterCron(name: string, options: CronOptions): JobDecorator<Cr
 export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<FullTerm> {
   checkOptions(DEFAULT_POLICY, '@LeaderOnly', options, LEADER_ONLY_OPTIONS, rejectAll);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
-  graceOf(options);
+  reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
   return marker({ decorator: '@LeaderOnly', name, options });

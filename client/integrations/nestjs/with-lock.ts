@@ -1,7 +1,7 @@
 import { Inject } from '@nestjs/common';
 import { CallContext } from '../../api/call-context.js';
 import { Client } from '../../client.js';
-import { graceOf } from '../../core/disconnect-options.js';
+import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
@@ -61,7 +61,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   const { timeout = TIMEOUT_MS } = options;
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
-  graceOf(options);
+  reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);

@@ -47,7 +47,6 @@ const ERROR_LENGTH_MAX = 500;
 export async function perform(args: RunArgs): Promise<void> {
   const { deps, attempts, signal, onDecided } = args;
   if (signal.aborted) throw canceled(signal);
-  const { ttl, outageGrace } = args.local;
   const claim = new Claim(args);
   const pending = [...attempts];
   const work = async (use: LeaseUse, late: AbortSignal): Promise<void> => {
@@ -67,10 +66,12 @@ export async function perform(args: RunArgs): Promise<void> {
         if (isTaken) void retryCleanup(deps, use.lease, () => claim.returnRuns(pending, use.lease.signal));
       };
       if (signal.aborted) {
-        return await withGrace(deps, signal, (either) => claim.returnRuns(pending, either)).catch((cause: unknown) => {
-          returnLater();
-          throw cause;
-        });
+        return await withDelayedStop(deps, signal, (either) => claim.returnRuns(pending, either)).catch(
+          (cause: unknown) => {
+            returnLater();
+            throw cause;
+          },
+        );
       }
       // After a loss, this claim continues on a new lease.
       if (!isLoss(error) && !isQuorateError(error, 'LEASE_NOT_FOUND')) returnLater();
@@ -80,8 +81,8 @@ export async function perform(args: RunArgs): Promise<void> {
       use.end(isClean);
     }
   };
-  await withGrace(deps, signal, (late) =>
-    underSharedLease(deps, { ttl, outageGrace, signal: late }, (use) => work(use, late)),
+  await withDelayedStop(deps, signal, (late) =>
+    underSharedLease(deps, { terms: args.local.terms, signal: late }, (use) => work(use, late)),
   );
 }
 
@@ -116,7 +117,7 @@ async function performOne(
   let isRecorded = false;
   try {
     await recordFinished(use.lease, () =>
-      withGrace(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either)),
+      withDelayedStop(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either)),
     );
     isRecorded = true;
   } catch (error) {
@@ -206,7 +207,7 @@ function firstLine(error: unknown): string {
  * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or from now if `closing` already has.
  * Aborting at once would lose runs that this instance has claimed and not yet returned.
  */
-async function withGrace<Result>(
+async function withDelayedStop<Result>(
   { clock, timeoutMs }: CronDeps,
   closing: AbortSignal,
   work: (signal: AbortSignal) => Promise<Result>,

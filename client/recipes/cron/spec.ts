@@ -6,6 +6,7 @@ import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
 import { checkObject } from '../../core/argument-types.js';
 import { checkInteger } from '../../core/numbers.js';
 import { type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
+import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
@@ -77,13 +78,14 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   outageGrace: true,
 };
 
-export type Spec = Required<Omit<CronOptions, 'replace' | keyof LocalOptions>>;
+export type Spec = Required<Omit<CronOptions, 'replace' | LocalOptionName>>;
 
 /** The options that apply only to this instance, and are not stored. */
+type LocalOptionName = 'ttl' | 'stopTimeout' | 'outageGrace';
+
 export interface LocalOptions {
-  readonly ttl: number;
+  readonly terms: LeaseTerms;
   readonly stopTimeout: number | undefined;
-  readonly outageGrace: number | undefined;
 }
 
 export interface StoredSpec extends Spec, SpecTiming {
@@ -105,9 +107,8 @@ export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
 const RETRIES_MAX = 100;
 const RULE_LENGTH_MAX = 1_000;
-const TTL_MS = 10_000;
 
-export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions, keyof LocalOptions>): LocalOptions {
+export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions, LocalOptionName>): LocalOptions {
   let ttl = options.ttl ?? TTL_MS;
   if (!(typeof ttl === 'number' && ttl > 0 && ttl <= TTL_MS_MAX)) {
     // Releases before 0.7.0 ignore any `ttl` with a warning.
@@ -116,7 +117,7 @@ export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions
     ttl = TTL_MS;
   }
   checkStopTimeout(options.stopTimeout);
-  return { ttl, stopTimeout: options.stopTimeout, outageGrace: outageGraceOf(options) };
+  return { terms: { ttl, outageGraceMs: outageGraceOf(options) }, stopTimeout: options.stopTimeout };
 }
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */

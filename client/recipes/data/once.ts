@@ -17,10 +17,9 @@ import {
 } from '../../core/option-names.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
+import type { Admission, Leave } from '../runtime/admission.js';
 import { detectEarlyReturn } from '../runtime/early-return.js';
-import type { AcquireOptions } from '../locks/acquire.js';
-import { WHILE_CROWDED } from '../locks/crowded-wait.js';
+import type { AcquireHooks, AcquireOptions } from '../locks/acquire.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
@@ -126,15 +125,17 @@ export async function runOnce<Result>(
       // The read may have used up the timeout, and a mutex accepts only a positive one.
       timeout: Math.max(1, left().timeout ?? Infinity),
       read: [key],
-      [ADMITTED]: leave,
-      [WHILE_CROWDED]: onceResults.unlessStored(key, (value) => (progress.stored = value)),
       ...(signal && { signal }),
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...lockOptions,
     };
+    const hooks = {
+      admitted: leave,
+      whileCrowded: onceResults.unlessStored(key, (value) => (progress.stored = value)),
+    };
     const call = { keys: mutex.keys, body, options: acquiring, isRecorded: true };
     if (progress.stored === undefined)
-      await runUnder(deps, call, (own) => acquireAfterEarlier(deps, { key, mutex, work, left }, own));
+      await runUnder(deps, call, (own) => acquireAfterEarlier(deps, { key, mutex, work, left, hooks }, own));
   } catch (error) {
     leave?.();
     if (progress.recording !== undefined)
@@ -217,12 +218,16 @@ function checkJson(policy: OptionPolicy, key: string, result: unknown): void {
 /** Acquires the lock, but first waits for this client's earlier function of the key, if that has outlived an outage. */
 async function acquireAfterEarlier(
   deps: RunDeps,
-  call: Pick<OnceCall, 'key' | 'mutex'> & { readonly work: string; readonly left: TimeLeft },
+  call: Pick<OnceCall, 'key' | 'mutex'> & {
+    readonly work: string;
+    readonly left: TimeLeft;
+    readonly hooks: AcquireHooks;
+  },
   own: AcquireOptions,
 ): Promise<Grant> {
   const { key, mutex, work, left } = call;
   const { ownCallbacks } = deps.tasks;
-  const grant = await mutex.acquire(own);
+  const grant = await mutex.acquireToRun(own, call.hooks);
   if (!ownCallbacks.hasEarlier(work) || grant.entry(key) !== null) return grant;
   // The earlier call may need the lock to store its result.
   grant.leave(deps.timeoutMs).catch(() => undefined);

@@ -9,11 +9,12 @@ import { checkBytesOfAnyRealm } from '../../api/requests.js';
 import type { CallOptions, ClientState } from '../../calls/caller.js';
 import type { DroppedCalls } from '../../calls/dropped-calls.js';
 import { withTimeout } from '../../calls/waiting.js';
-import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
+import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import type { LeaseId } from '../../core/ids.js';
+import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
-import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
+import type { OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, isUnavailable, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
@@ -22,10 +23,10 @@ import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields, type AwaitResponse } from '../../wire/grant-wire.js';
 import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
-import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
+import type { Admission, Leave } from '../runtime/admission.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
 import type { CrowdLimits } from './crowd-limits.js';
-import { waitInCrowd, WHILE_CROWDED, type WhileCrowded } from './crowded-wait.js';
+import { waitInCrowd, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
@@ -33,7 +34,7 @@ import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
-import type { LeaseKind, LeaseUse } from '../runtime/lease-pool.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
 import type { EndLoop } from '../runtime/closing.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
@@ -57,8 +58,14 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
   readonly instance: string;
 }
 
-/** Marks the options of an acquire whose caller calls `Grant.start` before the application gets the lock. */
-export const STARTS_LATER = Symbol('starts later');
+/** What a call that runs a callback adds to its acquire. */
+export interface AcquireHooks {
+  /** Whether the caller calls `Grant.start` before the application gets the lock. */
+  readonly startsLater?: boolean;
+  /** Set if the call has been admitted already. */
+  readonly admitted?: Leave | undefined;
+  readonly whileCrowded?: WhileCrowded;
+}
 
 /** Options for acquiring a lock or semaphore permits. */
 export interface AcquireOptions extends DisconnectOptions, OutageOptions {
@@ -85,7 +92,8 @@ export interface AcquireOptions extends DisconnectOptions, OutageOptions {
 
 /** What to acquire. Only a semaphore sets `weight` (default: 1) and `capacity`, and only an election sets `value`. */
 export interface GrantSpec
-  extends Pick<AcquireFields, 'names' | 'mode' | 'steal'>,
+  extends AcquireHooks,
+    Pick<AcquireFields, 'names' | 'mode' | 'steal'>,
     Partial<Pick<AcquireFields, 'weight' | 'capacity' | 'value'>> {
   readonly target: GrantKind;
   /** Orders the request after the client's earlier requests for the same lock. */
@@ -110,7 +118,6 @@ export const ACQUIRE_OPTIONS: NamesOf<AcquireOptions> = {
   read: true,
 };
 
-const TTL_MS = 10_000;
 /** A client's name has no limit, so it is cut to this many characters to fit into the metadata of a lock. */
 export const NAME_LENGTH_MAX = 256;
 const ATTEMPT_WORDS = 4;
@@ -131,15 +138,13 @@ export function tryGrant(
   options: AcquireOptions,
   mayWait = false,
 ): Promise<Grant | null> {
-  const { ttl = TTL_MS, lease, timeout = Infinity } = options;
+  const { lease, timeout = Infinity } = options;
   checkAcquireOptions(deps, spec.target, options);
   checkMs('timeout', timeout);
-  checkMs('ttl', ttl);
-  const grace = graceOf(options);
-  if (lease !== undefined && options.releaseOnDisconnect !== undefined && grace !== lease.graceMs)
+  const terms = leaseTermsOf(options);
+  if (lease !== undefined && options.releaseOnDisconnect !== undefined && terms.reconnectMs !== lease.graceMs)
     throw invalidArgument('releaseOnDisconnect differs from that of the given lease: pass it to client.lease.grant');
-  const outageGrace = outageGraceOf(options);
-  if (lease !== undefined && options.outageGrace !== undefined && outageGrace !== lease.outage?.ms)
+  if (lease !== undefined && options.outageGrace !== undefined && terms.outageGraceMs !== lease.outage?.ms)
     throw invalidArgument('outageGrace differs from that of the given lease: pass it to client.lease.grant');
   // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.
   if (spec.weight !== undefined) checkInteger('weight', spec.weight, 1, UINT32_MAX);
@@ -147,7 +152,9 @@ export function tryGrant(
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   if (options.metadata !== undefined) checkBytesOfAnyRealm('metadata', options.metadata);
   const keys = keysToRead(options.read);
-  const refusal = deps.admission.refusal(options) ?? (mayWait ? surplusRefusal(deps, spec, options) : undefined);
+  const refusal =
+    (spec.admitted === undefined ? deps.admission.refusal(options) : undefined) ??
+    (mayWait ? surplusRefusal(deps, spec, options) : undefined);
   if (refusal !== undefined) {
     // A dropped call rejects only at its deadline, and must not hold up later requests for the lock until then.
     spec.turn?.pass();
@@ -160,12 +167,12 @@ export function tryGrant(
       const call = { spec, mayWait, options, keys, signal, deadlineAt, tracer, leave };
       const acquiring =
         lease === undefined
-          ? attemptWithPool(deps, call, ttl, { grace, outageGrace })
+          ? attemptWithPool(deps, call, terms)
           : attemptOnce(deps, newAttempt(deps, call), { lease, isRetired: false, end: () => undefined });
       acquiring.catch(leave);
       return acquiring;
     };
-    return ADMITTED in options ? start(options[ADMITTED] as Leave) : deps.admission.run(deadlineAt, signal, start);
+    return spec.admitted !== undefined ? start(spec.admitted) : deps.admission.run(deadlineAt, signal, start);
   });
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }
@@ -173,7 +180,7 @@ export function tryGrant(
 /** A steal does not wait, and a waiter of `once` can get its result without the lock. */
 function surplusRefusal(deps: GrantDeps, spec: GrantSpec, options: AcquireOptions): Promise<never> | undefined {
   const { timeout, signal } = options;
-  if (timeout === undefined || spec.steal === true || WHILE_CROWDED in options || signal?.aborted === true)
+  if (timeout === undefined || spec.steal === true || spec.whileCrowded !== undefined || signal?.aborted === true)
     return undefined;
   return deps.crowds.isSurplus(spec, options) ? deps.dropped.refuse(timeout, signal, 'held') : undefined;
 }
@@ -203,7 +210,7 @@ async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>)
 interface AcquireCall {
   readonly spec: GrantSpec;
   readonly mayWait: boolean;
-  readonly options: AcquireOptions & { readonly [WHILE_CROWDED]?: WhileCrowded };
+  readonly options: AcquireOptions;
   readonly keys: readonly Buffer[];
   /** Aborts with the `signal` option, and when `client.close` ends the call. */
   readonly signal: AbortSignal;
@@ -228,12 +235,7 @@ function newAttempt({ random, caller, tokenMonitor }: GrantDeps, call: AcquireCa
   return { id, unknownOutcomes, checkToken: tokenMonitor.expectGrant(), mayExist: false, ...call };
 }
 
-function attemptWithPool(
-  deps: GrantDeps,
-  call: AcquireCall,
-  ttl: number,
-  { grace, outageGrace }: LeaseKind,
-): Promise<Grant | null> {
+function attemptWithPool(deps: GrantDeps, call: AcquireCall, terms: LeaseTerms): Promise<Grant | null> {
   const { spec, signal } = call;
   const { lockDelay } = call.options;
   const timeout = call.deadlineAt - deps.clock.now();
@@ -247,8 +249,8 @@ function attemptWithPool(
   };
   // A steal cannot be withdrawn, and `releaseOnDisconnect` covers a lock only once its lease is bound to a connection.
   // A lease request with `outageGrace` may have to be repeated without it.
-  const sendEarly = spec.steal === true || (grace ?? outageGrace) !== undefined ? undefined : send;
-  const options = { ttl, grace, outageGrace, lockDelay, nameCount: spec.names.length, timeout, signal, sendEarly };
+  const sendEarly = spec.steal === true || (terms.reconnectMs ?? terms.outageGraceMs) !== undefined ? undefined : send;
+  const options = { terms, lockDelay, nameCount: spec.names.length, timeout, signal, sendEarly };
   return underSharedLease(deps, options, (use) => {
     const sent = early?.isWithdrawn === false ? early : undefined;
     early = undefined;
@@ -306,7 +308,7 @@ async function attemptOnce(
       change,
       values,
       lockDelay: options.lockDelay ?? 0,
-      startsLater: STARTS_LATER in options,
+      startsLater: spec.startsLater === true,
       tracer: attempt.tracer,
       keep: isCacheable ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });
@@ -316,7 +318,7 @@ async function attemptOnce(
       if (attempt.mayExist) {
         const released = releaseAbandoned(deps, id, use, attempt.hasTimedOutInCrowd ? { timedOut: true } : undefined);
         // A call whose wrapper has canceled the wait succeeds without the lock, and its process may then exit at once.
-        if (WHILE_CROWDED in options && isQuorateError(error, 'CANCELED')) {
+        if (spec.whileCrowded !== undefined && isQuorateError(error, 'CANCELED')) {
           const timeout = Math.max(1, Math.min(deps.timeoutMs, deadlineAt - deps.clock.now()));
           await withTimeout(deps.clock, { signal: attempt.signal, timeout }, released).catch(() => undefined);
         }
@@ -408,7 +410,7 @@ async function queued(
     waitInCrowd(deps, { id, name, sentAt, deadlineAt, signal: own, onWithdrawn }, wait);
   const waiting =
     place.crowded === true
-      ? (attempt.options[WHILE_CROWDED]?.(signal, inCrowd) ?? inCrowd(signal))
+      ? (spec.whileCrowded?.(signal, inCrowd) ?? inCrowd(signal))
       : wait({ signal, timeout: deadlineAt - clock.now() });
   const response = await waiting.catch((error: unknown) => {
     const isLate = isQuorateError(error, 'DEADLINE_EXCEEDED');

@@ -106,29 +106,33 @@ export class Barrier {
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
     const own = `${this.#members}${randomId(this.#deps.random, 2)}`;
-    return underSharedLease(this.#deps, { ttl, timeout, signal, takesOverKeys: true }, async (use, deadlineAt) => {
-      let mayExist = false;
-      const retryIf = (error: QuorateError): boolean => {
-        mayExist ||= error.outcome !== 'notApplied';
-        return isUnavailable(error);
-      };
-      try {
-        const readyRevision = await underLease(use.lease, signal, async (either) => {
-          const { clock } = this.#deps;
-          const left = timeLeft(clock, { timeout: deadlineAt - clock.now(), signal: either });
-          await this.#register(own, use, () => ({ ...left(), retryIf }));
-          mayExist = true;
-          return this.#awaitGroup(own, count, left);
-        });
-        return new Presence(this.#deps, (leaving) => this.#leave(own, use, readyRevision, leaving));
-      } catch (error) {
-        if (isLoss(error)) use.end(false);
-        // A user without the permission has no key, and its deletion would be denied and retried forever.
-        else if (!mayExist && isQuorateError(error, 'PERMISSION_DENIED')) use.end(true);
-        else void this.#withdraw(own, use);
-        throw error;
-      }
-    });
+    return underSharedLease(
+      this.#deps,
+      { terms: { ttl }, timeout, signal, takesOverKeys: true },
+      async (use, deadlineAt) => {
+        let mayExist = false;
+        const retryIf = (error: QuorateError): boolean => {
+          mayExist ||= error.outcome !== 'notApplied';
+          return isUnavailable(error);
+        };
+        try {
+          const readyRevision = await underLease(use.lease, signal, async (either) => {
+            const { clock } = this.#deps;
+            const left = timeLeft(clock, { timeout: deadlineAt - clock.now(), signal: either });
+            await this.#register(own, use, () => ({ ...left(), retryIf }));
+            mayExist = true;
+            return this.#awaitGroup(own, count, left);
+          });
+          return new Presence(this.#deps, (leaving) => this.#leave(own, use, readyRevision, leaving));
+        } catch (error) {
+          if (isLoss(error)) use.end(false);
+          // A user without the permission has no key, and its deletion would be denied and retried forever.
+          else if (!mayExist && isQuorateError(error, 'PERMISSION_DENIED')) use.end(true);
+          else void this.#withdraw(own, use);
+          throw error;
+        }
+      },
+    );
   }
 
   /** Deletes the participant's key, retrying through an outage, because others may keep the shared lease alive. */

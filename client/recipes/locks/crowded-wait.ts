@@ -14,8 +14,7 @@ const MARGIN = { ms: 100, share: 1 / 3 } as const;
 /** The caller replaces this error, so it needs no stack of its own. */
 const TIMED_OUT = new QuorateError('DEADLINE_EXCEEDED');
 
-/** Names an acquire option that wraps the wait in a long queue, and can cancel it. */
-export const WHILE_CROWDED = Symbol('while crowded');
+/** Wraps the wait in a long queue, and can cancel it. */
 export type WhileCrowded = <Result>(
   signal: AbortSignal,
   wait: (signal: AbortSignal) => Promise<Result>,

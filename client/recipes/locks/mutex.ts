@@ -2,7 +2,14 @@ import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { checkOptions, type NamesOf, warnIfCallback } from '../../core/option-names.js';
-import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
+import {
+  acquireGrant,
+  type AcquireHooks,
+  type AcquireOptions,
+  type GrantDeps,
+  tryGrant,
+  type GrantSpec,
+} from './acquire.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
 import { keysToRead } from './grant-values.js';
@@ -83,7 +90,7 @@ export class Mutex {
 
   /** Resolves with null instead of waiting if the lock is held or has waiters. Otherwise like {@link Mutex.acquire}. */
   async tryAcquire(options: AcquireOptions = {}): Promise<Grant | null> {
-    return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
+    return this.#try(options);
   }
 
   /**
@@ -93,7 +100,8 @@ export class Mutex {
    */
   run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
     return (
-      this.#refusal(options) ?? runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(own))
+      this.#refusal(options) ??
+      runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquireToRun(own))
     );
   }
 
@@ -106,8 +114,17 @@ export class Mutex {
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
     return (
       this.#refusal(options) ??
-      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(own))
+      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.#try(own, { startsLater: true }))
     );
+  }
+
+  /** @internal @hidden Acquires the lock for `runUnder`. */
+  async acquireToRun(options: AcquireOptions, hooks?: AcquireHooks): Promise<Grant> {
+    return this.#acquireWith(acquireGrant, options, { ...hooks, startsLater: true });
+  }
+
+  async #try(options: AcquireOptions, hooks?: AcquireHooks): Promise<Grant | null> {
+    return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options, hooks);
   }
 
   /** A cached lock needs no request. */
@@ -118,28 +135,30 @@ export class Mutex {
   #acquireWith<Result extends Grant | null>(
     acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
+    hooks?: AcquireHooks,
   ): Promise<Result | Grant> {
+    const spec: GrantSpec = { ...this.#spec, ...hooks };
     warnIfCallback(this.#deps, 'the mutex', options);
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     if (copy.read !== undefined) copy.read = keysToRead(copy.read);
     const take = async (own: AcquireOptions): Promise<Result | Grant> => {
       if (this.#cache === undefined || own.read === undefined)
-        return (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, own);
+        return (await this.#cache?.take(own, spec.startsLater)) ?? acquire(this.#deps, spec, own);
       // The read of a cached lock uses some of the timeout.
       checkMs('timeout', own.timeout ?? Infinity);
       const left = timeLeft(this.#deps.clock, own, 1);
       return (
-        (await this.#cache.take(own)) ??
-        acquire(this.#deps, this.#spec, { ...own, timeout: left().timeout ?? Infinity })
+        (await this.#cache.take(own, spec.startsLater)) ??
+        acquire(this.#deps, spec, { ...own, timeout: left().timeout ?? Infinity })
       );
     };
     if (this.#waitsForOwn) {
       const acquiring =
-        this.#queue?.take(take, copy) ?? inCallOrder(this.#deps, this.#spec, (spec) => acquire(this.#deps, spec, copy));
-      return warnOfSelfDeadlock(this.#deps, this.#spec, acquiring);
+        this.#queue?.take(take, copy) ?? inCallOrder(this.#deps, spec, (ordered) => acquire(this.#deps, ordered, copy));
+      return warnOfSelfDeadlock(this.#deps, spec, acquiring);
     }
-    assertNotHeld(this.#deps, this.#spec);
+    assertNotHeld(this.#deps, spec);
     return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
   }
 

@@ -2,7 +2,7 @@
 import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
-import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
+import type { AcquireOptions, GrantDeps } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
 import { reportLateError } from '../runtime/late-errors.js';
@@ -48,6 +48,7 @@ interface RunCall<Result> extends Pick<Task, 'isRecorded'> {
 
 /** The steps that lead to the start of a callback. */
 interface Start<Result, Acquired> {
+  /** Must acquire with `startsLater`. */
   readonly acquire: (options: AcquireOptions) => Promise<Acquired>;
   readonly start: (grant: Acquired) => Promise<Result>;
   readonly isSteal?: boolean | undefined;
@@ -106,8 +107,7 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 ): Promise<Result> {
   const { signal, lease, timeout = Infinity } = options;
   const calledAt = clock.now();
-  const first = options.lockDelay === undefined ? options : { ...options, [STARTS_LATER]: true };
-  for (let next = first; ; next = { ...first, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
+  for (let next = options; ; next = { ...options, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
     tasks.assertMayStart();
     const grant = await acquire(next).catch((error: unknown) => {
       // A request in flight has an unknown outcome, but the client withdraws it, and the callback has not started.

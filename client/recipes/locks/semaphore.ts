@@ -48,7 +48,9 @@ export class Semaphore {
   run<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<Result> {
     return (
       this.#deps.admission.refusal(options) ??
-      runUnder(this.#deps, { keys: [], body, options }, (own) => this.acquire(own))
+      runUnder(this.#deps, { keys: [], body, options }, ({ weight = 1, ...own }: PermitOptions) =>
+        acquireGrant(this.#deps, this.#spec(weight, true), own),
+      )
     );
   }
 
@@ -56,11 +58,13 @@ export class Semaphore {
   tryRun<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<TryRunResult<Result>> {
     return (
       this.#deps.admission.refusal(options) ??
-      tryRunUnder(this.#deps, { keys: [], body, options }, (own) => this.tryAcquire(own))
+      tryRunUnder(this.#deps, { keys: [], body, options }, ({ weight = 1, ...own }: PermitOptions) =>
+        tryGrant(this.#deps, this.#spec(weight, true), own),
+      )
     );
   }
 
-  #spec(weight: number): GrantSpec {
-    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits };
+  #spec(weight: number, startsLater = false): GrantSpec {
+    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits, startsLater };
   }
 }

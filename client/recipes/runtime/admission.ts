@@ -24,9 +24,6 @@ export type Leave = () => void;
 
 type End = 'admitted' | QuorateError;
 
-/** Marks the options of an acquire whose call has been admitted already. */
-export const ADMITTED = Symbol('admitted');
-
 interface AdmissionDeps {
   readonly clock: Clock;
   readonly load: LoadControl;
@@ -70,7 +67,7 @@ export class Admission {
     const { clock, load, dropped } = this.#deps;
     checkObject('the options must be an object such as { timeout }', options);
     const { timeout = Infinity, signal } = options;
-    if (ADMITTED in options || signal?.aborted === true) return undefined;
+    if (signal?.aborted === true) return undefined;
     if (!(timeout > 0 && load.drops(clock.now(), timeout, kind))) return undefined;
     return dropped.refuse(timeout, signal, kind === 'lock' ? 'unreachable' : undefined);
   }

@@ -1,11 +1,12 @@
 /**
  * Shares leases between the locks of a client, so that acquiring a lock does not also cost a lease request. Up to 900
- * locks with the same TTL and grace period share one lease. An unused lease is revoked after a while, and a lost
+ * locks with the same terms share one lease. An unused lease is revoked after a while, and a lost
  * lease at once. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
  */
-import { CHOSEN_ID, IS_UNUSED, type Lease, type Leases } from '../../api/lease.js';
+import type { Lease, PooledLease } from '../../api/lease.js';
 import { withTimeout } from '../../calls/waiting.js';
 import type { LeaseId } from '../../core/ids.js';
+import type { LeaseTerms } from '../../core/lease-terms.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -23,11 +24,8 @@ const WAITING_MAX = 65_536;
 const IDLE_MS_MAX = 60_000;
 const IDLE_LEASES_MAX = 8;
 
-/** The settings, besides the TTL, in which the users of one lease agree. */
-export interface LeaseKind {
-  /** The grace period of `releaseOnDisconnect`. */
-  readonly grace?: number | undefined;
-  readonly outageGrace?: number | undefined;
+/** The settings, besides the terms, in which the users of one lease agree. */
+interface LeaseKind {
   readonly lockDelay?: number | undefined;
   /** The number of locks that this user acquires together. Users of one lease may differ in it. Default: 1. */
   readonly nameCount?: number;
@@ -40,13 +38,17 @@ export interface TakeOptions extends LeaseKind {
   readonly sendEarly?: ((lease: LeaseId) => EarlyRequest | undefined) | undefined;
 }
 
+export interface LeaseSource {
+  grantWith(terms: LeaseTerms, options: { readonly timeout: number }, pooled: PooledLease): Promise<Lease>;
+}
+
 interface EarlyRequest {
   /** Called if `take` does not return that lease. Idempotent. Rejects if the request may remain on the lease. */
   withdraw(): Promise<void>;
 }
 
 interface Shared {
-  /** Identifies the TTL and the {@link LeaseKind}. */
+  /** Identifies the terms and the {@link LeaseKind}. */
   readonly key: number | string;
   readonly ttl: number;
   readonly granted: Promise<Lease>;
@@ -72,7 +74,7 @@ export interface LeaseUse {
 }
 
 export class LeasePool {
-  readonly #leases: Pick<Leases, 'grant'>;
+  readonly #leases: LeaseSource;
   readonly #deps: RetryDeps;
   /** The leases that accept further users. The first one gets them, so that the others become unused. */
   readonly #byKey = new Map<Shared['key'], Set<Shared>>();
@@ -83,21 +85,26 @@ export class LeasePool {
   #waiting = 0;
   #isClosed = false;
 
-  constructor(leases: Pick<Leases, 'grant'>, deps: RetryDeps, grantMs: number) {
+  constructor(leases: LeaseSource, deps: RetryDeps, grantMs: number) {
     this.#leases = leases;
     this.#deps = deps;
     this.#grantMs = grantMs;
   }
 
   /**
-   * Returns a reference to a shared lease with this TTL, retrying until the cluster grants one. Rejects with
+   * Returns a reference to a shared lease with these terms, retrying until the cluster grants one. Rejects with
    * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, LEASE_LOST, LEASE_AT_RISK, or a permanent error of `Leases.grant`.
    */
-  async take(ttl: number, timeout: number, signal: AbortSignal | undefined, kind: TakeOptions = {}): Promise<LeaseUse> {
+  async take(
+    terms: LeaseTerms,
+    timeout: number,
+    signal: AbortSignal | undefined,
+    kind: TakeOptions = {},
+  ): Promise<LeaseUse> {
     if (this.#waiting >= WAITING_MAX) {
       throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls may wait for a lease` });
     }
-    const shared = this.#shared(ttl, kind);
+    const shared = this.#shared(terms, kind);
     const weight = Math.max(1, Math.ceil((kind.nameCount ?? 1) / NAMES_PER_USER));
     shared.users += weight;
     if (shared.users >= USERS_MAX) this.#forget(shared);
@@ -136,11 +143,12 @@ export class LeasePool {
     }
   }
 
-  #shared(ttl: number, { grace, outageGrace, lockDelay = 0, takesOverKeys = false, sendEarly }: TakeOptions): Shared {
-    const isPlain = grace === undefined && outageGrace === undefined && lockDelay === 0 && !takesOverKeys;
+  #shared(terms: LeaseTerms, { lockDelay = 0, takesOverKeys = false, sendEarly }: TakeOptions): Shared {
+    const { ttl, reconnectMs, outageGraceMs } = terms;
+    const isPlain = reconnectMs === undefined && outageGraceMs === undefined && lockDelay === 0 && !takesOverKeys;
     // The cluster counts TTLs in whole seconds.
     const seconds = Math.ceil(ttl / 1_000);
-    const key = isPlain ? seconds : `${seconds} ${grace} ${outageGrace} ${lockDelay > 0} ${takesOverKeys}`;
+    const key = isPlain ? seconds : `${seconds} ${reconnectMs} ${outageGraceMs} ${lockDelay > 0} ${takesOverKeys}`;
     for (const known of this.#byKey.get(key) ?? []) if (known.lease?.state !== 'lost') return known;
     const pendingId = sendEarly && randomLeaseId(this.#deps.random);
     let isAgain = false;
@@ -157,7 +165,7 @@ export class LeasePool {
       }
       const chosen = isAgain ? undefined : pendingId;
       isAgain = true;
-      return this.#grant(ttl, { grace, outageGrace }, chosen, () => shared.users === 0);
+      return this.#grant(terms, { id: chosen, isUnused: () => shared.users === 0 });
     });
     const shared: Shared = {
       key,
@@ -203,21 +211,9 @@ export class LeasePool {
   }
 
   /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
-  async #grant(
-    ttl: number,
-    { grace, outageGrace }: LeaseKind,
-    id: LeaseId | undefined,
-    isUnused: () => boolean,
-  ): Promise<Lease> {
+  async #grant(terms: LeaseTerms, pooled: PooledLease): Promise<Lease> {
     try {
-      return await this.#leases.grant({
-        ttl,
-        outageGrace,
-        [CHOSEN_ID]: id,
-        [IS_UNUSED]: isUnused,
-        timeout: Math.min(this.#grantMs, ttl),
-        ...(grace !== undefined && { releaseOnDisconnect: { grace } }),
-      });
+      return await this.#leases.grantWith(terms, { timeout: Math.min(this.#grantMs, terms.ttl) }, pooled);
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST') && !isQuorateError(error, 'LEASE_AT_RISK')) throw error;
       throw new QuorateError('DEADLINE_EXCEEDED', {

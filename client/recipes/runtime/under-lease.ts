@@ -3,6 +3,7 @@ import type { Lease } from '../../api/lease.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
+import type { LeaseTerms } from '../../core/lease-terms.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { LeasePool, LeaseUse, TakeOptions } from './lease-pool.js';
 import type { RetryDeps } from './retry.js';
@@ -50,7 +51,7 @@ export interface SharedLeaseDeps extends RetryDeps {
 }
 
 export interface SharedLeaseOptions extends CallOptions, TakeOptions {
-  readonly ttl: number;
+  readonly terms: LeaseTerms;
 }
 
 /**
@@ -63,9 +64,9 @@ export function underSharedLease<Result>(
   options: SharedLeaseOptions,
   work: (use: LeaseUse, deadlineAt: number) => Promise<Result>,
 ): Promise<Result> {
-  const { ttl, timeout, signal } = options;
+  const { terms, timeout, signal } = options;
   return retryLoop(deps, { timeout, signal, retryIf: isLoss }, async (deadlineAt) =>
-    work(await deps.pool.take(ttl, deadlineAt - deps.clock.now(), signal, options), deadlineAt),
+    work(await deps.pool.take(terms, deadlineAt - deps.clock.now(), signal, options), deadlineAt),
   );
 }
 

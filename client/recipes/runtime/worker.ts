@@ -7,11 +7,12 @@ import { ChangeSignal } from '../../calls/change-signal.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
-import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
+import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import type { Revision } from '../../core/ids.js';
-import { checkMs, invalid } from '../../core/numbers.js';
+import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
+import { invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
-import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
+import type { OutageOptions } from '../../core/outage-options.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { Admission } from './admission.js';
 import { RETURN_MS } from './close-calls.js';
@@ -73,7 +74,6 @@ interface WorkerTask extends Task {
   hasStartedCallback: boolean;
 }
 
-const TTL_MS = 10_000;
 /** The default `stopTimeout` of queue and feed consumers. */
 export const STOP_TIMEOUT_MS = 30_000;
 /** The wait before a write that an alarm has blocked is sent again. */
@@ -208,10 +208,8 @@ export async function runWorker(
   spec: WorkerSpec,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
-  const { ttl = TTL_MS, signal } = spec;
-  checkMs('ttl', ttl);
-  graceOf(spec);
-  outageGraceOf(spec);
+  const { signal } = spec;
+  const terms = leaseTermsOf(spec);
   checkStopTimeout(spec.stopTimeout);
   deps.tasks.assertOpen();
   const stopping = new AbortController();
@@ -219,7 +217,7 @@ export async function runWorker(
   const task: WorkerTask = { stop, stopSignal: stopping.signal, hasStartedCallback: false };
   const forget = onAbort(signal, stop);
   try {
-    await deps.tasks.track(task, runPeriods(deps, { ...spec, ttl }, task, work));
+    await deps.tasks.track(task, runPeriods(deps, spec, terms, task, work));
   } catch (error) {
     throw task.hasStartedCallback ? withUnknownOutcome(error) : error;
   } finally {
@@ -229,20 +227,21 @@ export async function runWorker(
 
 async function runPeriods(
   deps: WorkDeps,
-  { name, ttl, takesOverKeys, releaseOnDisconnect, outageGrace }: WorkerSpec & { readonly ttl: number },
+  { name, takesOverKeys }: WorkerSpec,
+  terms: LeaseTerms,
   task: WorkerTask,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
   const { clock, leases, logger, random } = deps;
   const signal = task.stopSignal;
-  const timeout = Math.min(deps.timeoutMs, ttl);
+  const timeout = Math.min(deps.timeoutMs, terms.ttl);
   let lease: Lease | undefined;
   let replaced: Lease | undefined;
   try {
     for (let losses = 1; !signal.aborted; losses += 1) {
       try {
         lease = await sendUntilDone(deps, name, signal, () =>
-          leases.grant({ ttl, releaseOnDisconnect, outageGrace, timeout: Math.min(innerTimeoutMs(deps), ttl), signal }),
+          leases.grantWith(terms, { timeout: Math.min(innerTimeoutMs(deps), terms.ttl), signal }),
         );
         await runPeriod(new Worker(deps, lease, name, task), work);
       } catch (error) {

@@ -42,10 +42,10 @@ class Setup {
     random: { below: (bound) => bound - 1 },
   });
 
-  keep(id = 1n, ttlMs = 9_000, graceMs?: number): KeptLease {
+  keep(id = 1n, ttlMs = 9_000, reconnectMs?: number): KeptLease {
     const granted = { id: leaseIdFrom(id), sent: momentOf(this.clock), ttlMs };
     return this.keeper.keep(
-      { ...granted, graceMs },
+      { ...granted, reconnectMs },
       {
         onRenewed: (marginMs) => this.events.push(`${this.clock.now()} ${id} renewed, ${marginMs} left`),
         onRisk: (remainingMs) => this.events.push(`${this.clock.now()} ${id} at risk, ${remainingMs} left`),
@@ -321,14 +321,14 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
   );
 
   it.each([
-    { graceMs: 500, token: 't', refreshes: 3 },
-    { graceMs: 500, token: undefined, refreshes: 0 },
-    { graceMs: undefined, token: 't', refreshes: 0 },
+    { reconnectMs: 500, token: 't', refreshes: 3 },
+    { reconnectMs: 500, token: undefined, refreshes: 0 },
+    { reconnectMs: undefined, token: 't', refreshes: 0 },
   ])(
-    'keeps an existing auth token fresh for fast reconnects ($refreshes logins, grace $graceMs, token $token)',
+    'keeps an existing auth token fresh for fast reconnects ($refreshes logins, grace $reconnectMs, token $token)',
     async (row) => {
       const setup = Object.assign(new Setup(), { token: row.token });
-      setup.keep(1n, 3_600_000, row.graceMs);
+      setup.keep(1n, 3_600_000, row.reconnectMs);
       await setup.clock.advance(600_000);
       expect(setup.refreshes).toBe(row.refreshes);
     },

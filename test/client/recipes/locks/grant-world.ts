@@ -90,8 +90,8 @@ export class GrantWorld {
       state: () => 'connected',
       timeoutMs: CALL_MS,
     };
-    const graceMs = variant.isBound ? 100 : undefined;
-    this.#lease = new Lease({ deps, kept: this.#kept, graceMs } as never);
+    const reconnectMs = variant.isBound ? 100 : undefined;
+    this.#lease = new Lease({ deps, kept: this.#kept, reconnectMs } as never);
     const use = new LockLeaseUse({ lease: this.#lease, isRetired: false, end: () => (this.#isUseEnded = true) }, 'a');
     const keep = variant.isCacheable ? () => (this.facts.isCached = true) : undefined;
     const args = { deps, use, keep, names: [Buffer.from('x')], attempt: 'a', token: 1, change: 1, lockDelay: DELAY_MS };

@@ -52,7 +52,7 @@ type Recipes = {
 };
 type CallOf<Recipe> = {
   [Name in keyof Recipe]: Recipe[Name] extends (...args: never[]) => PromiseLike<unknown> | AsyncIterable<unknown>
-    ? Exclude<Name, symbol>
+    ? Exclude<Name, symbol | 'acquireToRun'>
     : never;
 }[keyof Recipe];
 

@@ -20,7 +20,7 @@ it('a call that needs a lease times out instead of retrying forever if no lease 
     throw new QuorateError('LEASE_AT_RISK');
   };
   const deps = { pool: { take } as unknown as LeasePool, clock, random: seededRandom(1) };
-  const ended = underSharedLease(deps, { ttl: 10_000, timeout: 400 }, async () => 'done').catch(
+  const ended = underSharedLease(deps, { terms: { ttl: 10_000 }, timeout: 400 }, async () => 'done').catch(
     (error: unknown) => error,
   );
   await clock.advance(400);

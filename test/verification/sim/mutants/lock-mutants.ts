@@ -237,7 +237,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     name: 'locks: lease proves a lock beyond its grace period',
     focus: lockDrillWith({ fault: 'disconnect and isolation', step: 'callback start' }, TAKEOVER_SEEDS_FROM),
     hazard: 'A call whose release gets no response succeeds, although an unnoticed disconnect has ended its lock.',
-    replacements: [{ file: 'client/api/lease.ts', find: 'at) < graceMs;', replace: 'at) < Infinity;' }],
+    replacements: [{ file: 'client/api/lease.ts', find: 'at) < reconnectMs;', replace: 'at) < Infinity;' }],
   },
   {
     name: 'locks: loss before the start is an error',

@@ -1,0 +1,23 @@
+/** The options of a lease, parsed once. */
+import { type DisconnectOptions, reconnectMsOf } from './disconnect-options.js';
+import { checkMs } from './numbers.js';
+import { outageGraceOf, type OutageOptions } from './outage-options.js';
+
+export interface LeaseTerms {
+  readonly ttl: number;
+  /** With `releaseOnDisconnect`, the time within which a client must renew after its connection has closed. */
+  readonly reconnectMs?: number | undefined;
+  readonly outageGraceMs?: number | undefined;
+}
+
+/** The default TTL of a recipe's lease. */
+export const TTL_MS = 10_000;
+
+/** Throws INVALID_ARGUMENT. */
+export function leaseTermsOf(
+  options: DisconnectOptions & OutageOptions & { readonly ttl?: number | undefined },
+): LeaseTerms {
+  const { ttl = TTL_MS } = options;
+  checkMs('ttl', ttl);
+  return { ttl, reconnectMs: reconnectMsOf(options), outageGraceMs: outageGraceOf(options) };
+}
