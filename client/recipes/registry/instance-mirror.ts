@@ -1,6 +1,6 @@
 /**
  * Follows the instances of a service. After an outage, a caller can reconnect before the healthy instances have
- * registered again, so the mirror retains the expired instances for one TTL.
+ * registered again, so the mirror retains the expired instances for one TTL, or until new instances replace them.
  */
 import { type InstanceRecord, servicePrefix, toInstanceRecord, ttlOfInstance } from '#common/recipes/registry.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
@@ -52,6 +52,10 @@ export class InstanceMirror extends Mirror<Stored> {
   /** The instances that have expired in that disconnect, while a survivor shows that it was no outage. */
   readonly #expired = new Map<string, Stored>();
   readonly #retained = new Map<string, Retained>();
+  /** The IDs of the ready and the retained instances from before that disconnect. Any other ready instance is new. */
+  #formerIds = new Set<string>();
+  /** Whether there is a new instance for each retained one. The new instances may still expire in the same disconnect. */
+  #isReplaced = false;
   /** The instances that have written or removed their keys in the current batch. */
   readonly #active = new Set<string>();
 
@@ -67,11 +71,11 @@ export class InstanceMirror extends Mirror<Stored> {
 
   /** Whether `instances` may differ from the cluster's list. */
   get isListStale(): boolean {
-    return this.stale || this.#retained.size > 0;
+    return this.stale || (this.#retained.size > 0 && !this.#isReplaced);
   }
 
   instances(): readonly (InstanceRecord & { readonly id: string })[] {
-    return [...this, ...this.#retained].map(([id, { record }]) => ({ id, ...record }));
+    return [...this, ...(this.#isReplaced ? [] : this.#retained)].map(([id, { record }]) => ({ id, ...record }));
   }
 
   protected override take(batch: WatchBatch): Promise<void> {
@@ -94,8 +98,18 @@ export class InstanceMirror extends Mirror<Stored> {
       if (kind === 'delete' && before !== undefined) this.#expired.set(key, before);
     }
     if (this.#expired.size > 0) this.#retainExpired();
-    if (changes.length > 0 || this.#retained.size !== size) this.#onListChange();
+    if (changes.length > 0 || this.#retained.size !== size) this.#updateList();
     super.publish(at, changes);
+  }
+
+  #updateList(): void {
+    const { size } = this.#retained;
+    this.#isReplaced = size > 0 && this.#ready().filter(([id]) => !this.#formerIds.has(id)).length >= size;
+    this.#onListChange();
+  }
+
+  #ready(): readonly (readonly [string, Stored])[] {
+    return [...this].filter(([, { record }]) => record.state === 'ready');
   }
 
   #forget(id: string): void {
@@ -126,21 +140,25 @@ export class InstanceMirror extends Mirror<Stored> {
     this.#timer = this.#clock.setTimer(() => this.#check(), STALE_CHECK_MS);
     if (this.stale) return this.#extendDisconnect();
     this.#disconnect.isOver = true;
+    const { size } = this.#retained;
     for (const [id, retained] of this.#retained) {
       retained.leftMs -= STALE_CHECK_MS;
-      if (retained.leftMs > 0) continue;
-      this.#retained.delete(id);
-      this.#onListChange();
+      if (retained.leftMs <= 0) this.#retained.delete(id);
     }
+    if (this.#retained.size !== size) this.#updateList();
   }
 
   #extendDisconnect(): void {
     const now = this.#clock.now();
     const { from, to, isOver } = this.#disconnect;
-    if (isOver) this.#survivors = new Map([...this].filter(([, { record }]) => record.state === 'ready'));
+    if (isOver) this.#survivors = new Map(this.#ready());
     // If the connection fails again before the mirror has caught up, the disconnect continues.
     const isNew = isOver && now - to > CATCH_UP_MS_MAX;
-    if (isNew) this.#expired.clear();
+    if (isNew) {
+      this.#expired.clear();
+      if (this.#isReplaced) this.#retained.clear();
+      this.#formerIds = new Set([...this.#survivors.keys(), ...this.#retained.keys()]);
+    }
     this.#disconnect = { from: isNew ? now : from, to: now, isOver: false };
   }
 }

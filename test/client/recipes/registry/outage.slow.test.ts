@@ -79,6 +79,26 @@ describe('a caller that returns from an outage before the instances', () => {
     expect(lists.at(-1)).toBe('bcd');
   });
 
+  it.each([2_000, 20_000])('drops a dead one whose replacement has registered %i ms later', async (ms) => {
+    const { cluster, lists, join } = await startFleet({ names: ['a'] });
+    cluster.isolate('caller');
+    cluster.kill('a');
+    await cluster.advance(ms);
+    await join('e');
+    await cluster.advance(30_000 - ms);
+    await cluster.recover();
+    await cluster.advance(600);
+    expect(lists.at(-1)).toBe('e');
+  });
+
+  it('keeps them beside fewer new instances', async () => {
+    const { lists, join, outage, reconnect } = await startFleet();
+    await outage('a broken path');
+    await join('e');
+    await reconnect(['caller'], 5_000);
+    expect(lists.at(-1)).toBe('abcde stale');
+  });
+
   it('gives gRPC all their addresses', async () => {
     const { caller, outage, reconnect } = await startFleet();
     const sizes = new Set<number | undefined>();
