@@ -2,6 +2,7 @@
  * Warns of work that outlives the callback of `lead`. The term has then ended, but none of its signals aborts. A remaining
  * abort listener alone is no evidence of such work, because `fetch` and `Promise.race` leave listeners in correct callbacks.
  */
+import { getEventListeners } from 'node:events';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import type { Grant } from './grant.js';
 
@@ -19,26 +20,17 @@ export class LeftoverWork {
   }
 
   /**
-   * Runs the callback. It has left a timer if the process has gained one, and the callback has either never awaited, or
-   * has added an abort listener after its last `await`.
+   * Runs the callback. It has left a timer of the term if it adds both a timer and an abort listener, and returns without
+   * an `await`. No other code runs between the counts, so the differences are the callback's own.
    */
   async run<Result>(callback: () => Promise<Result> | Result): Promise<Result> {
-    let hasNewTimer = false;
-    let hasNewListener = false;
-    for (const signal of this.#signals) {
-      const value: AbortSignal['addEventListener'] = (...args: Parameters<EventTarget['addEventListener']>) => {
-        afterReturn(() => (hasNewListener = false));
-        hasNewListener = true;
-        (Object.getPrototypeOf(signal) as EventTarget).addEventListener.apply(signal, args);
-      };
-      Reflect.defineProperty(signal, 'addEventListener', { value, configurable: true, writable: true });
-    }
-    afterReturn(() => (hasNewTimer = false));
-    const timers = countTimers();
+    let hasAwaited = false;
+    afterReturn(() => (hasAwaited = true));
+    const [listeners, timers] = [this.#countListeners(), countTimers()];
     const pending = callback();
-    hasNewTimer = countTimers() > timers;
+    const hasAddedBoth = this.#countListeners() > listeners && countTimers() > timers;
     const result = await pending;
-    this.#hasLeftTimer = hasNewTimer || (hasNewListener && countTimers() > timers);
+    this.#hasLeftTimer = hasAddedBoth && !hasAwaited;
     this.#hasResigned = this.#grant.state === 'released';
     return result;
   }
@@ -46,7 +38,7 @@ export class LeftoverWork {
   /** Warns of a timer now, and of any later check of the term's signals. Call it after the release. */
   report(): void {
     if (this.#hasResigned || this.#grant.stopSignal.aborted) return;
-    if (this.#hasLeftTimer) return this.#warn('a timer that it started is still running');
+    if (this.#hasLeftTimer) return this.#warn('its timer and its abort listener remain');
     for (const signal of this.#signals) {
       const get = (): boolean => {
         Reflect.deleteProperty(signal, 'aborted');
@@ -55,6 +47,10 @@ export class LeftoverWork {
       };
       Reflect.defineProperty(signal, 'aborted', { get, configurable: true });
     }
+  }
+
+  #countListeners(): number {
+    return this.#signals.flatMap((signal) => getEventListeners(signal, 'abort')).length;
   }
 
   #warn(fact: string): void {

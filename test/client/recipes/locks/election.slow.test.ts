@@ -144,15 +144,14 @@ describe('election.lead', () => {
     return warnings;
   }
 
+  function startTimerUntil(signal: AbortSignal): void {
+    const timer = startTimer();
+    signal.addEventListener('abort', () => clearInterval(timer));
+  }
+
   const wrong: Callbacks = {
-    'starts a timer': () => void startTimer(),
-    'is async and starts a timer': async () => void startTimer(),
-    'awaits, and starts a timer that a signal should stop': async ({ signal }, client) => {
-      await client.kv.get('k');
-      // Several timers, because a timer of the test runner can end during the wait.
-      for (const timer of Array.from({ length: 5 }, startTimer))
-        signal.addEventListener('abort', () => clearInterval(timer));
-    },
+    'starts a timer that a signal should stop': ({ signal }) => startTimerUntil(signal),
+    'is async and starts such a timer': async ({ stopSignal }) => startTimerUntil(stopSignal),
     'awaits, and leaves work that checks a signal': async ({ stopSignal }, client) => {
       await client.kv.get('k');
       client.clock.setTimer(() => void stopSignal.aborted, 1_000);
@@ -167,8 +166,14 @@ describe('election.lead', () => {
     'passes a signal to a call': (term, client) => client.kv.put('k', 'v', { signal: term.lostSignal }),
     'races its work with a signal': (term, client) => Promise.race([client.kv.get('k'), aborted(term.signal)]),
     'adds a listener and finds no work': async (term) => void aborted(term.stopSignal),
-    'starts an unreferenced timer': () => void startTimer().unref(),
-    'clears its timer after the shortest wait': async () => {
+    'starts a timer that is unrelated to the term': () => void startTimer(),
+    'adds a listener after other code has started timers': async ({ signal }, client) => {
+      queueMicrotask(() => void Array.from({ length: 5 }, startTimer));
+      await client.kv.get('k');
+      void aborted(signal);
+    },
+    'clears its timer after the shortest wait': async ({ signal }) => {
+      void aborted(signal);
       const timer = startTimer();
       await Promise.resolve();
       clearInterval(timer);
