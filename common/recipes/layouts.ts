@@ -14,7 +14,7 @@ export const QUEUE_LAYOUT: KeyLayout = {
   keys: 'depth|(?:ready|delayed|active|dead|ids|idle|consumers)/.+',
 };
 export const FEED_LAYOUT: KeyLayout = { directory: 'feed/', keys: 'cursor' };
-export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners)/[^/]+' };
+export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners|departed)/[^/]+' };
 export const REGISTRY_LAYOUT: KeyLayout = { directory: 'registry/', keys: '[^/]+' };
 
 export const RECIPE_LAYOUTS: readonly KeyLayout[] = [

@@ -7,6 +7,9 @@
  */
 import type { Lease } from '../../api/lease.js';
 import type { LeaseId } from '../../core/ids.js';
+import { onAbort } from '../../lib/on-abort.js';
+import type { Worker } from '../runtime/worker.js';
+import { announceDeparture } from './departures.js';
 import type { Workers } from './expected-workers.js';
 
 /** Beyond this many lost leases, the oldest is left to expire. */
@@ -20,10 +23,24 @@ export class WorkerHistory {
   /** See `WorkerRecord.expected`. */
   expected: number | undefined;
   #lostLeases: readonly Lease[] = [];
+  #forgetStop: (() => void) | undefined;
 
   /** The lost leases that may still have keys. */
   get lostLeases(): readonly LeaseId[] {
     return this.#lostLeases.map(({ id }) => id);
+  }
+
+  /** Announces the departure if the worker stops between the end of this period and the next `endRecovery`. */
+  recoverAfter(worker: Worker, prefix: string): void {
+    onAbort(worker.signal, () => {
+      if (worker.stopSignal.aborted || this.indexes.length === 0) return;
+      this.#forgetStop ??= onAbort(worker.stopSignal, () => announceDeparture(worker, prefix, this.indexes));
+    });
+  }
+
+  endRecovery(): void {
+    this.#forgetStop?.();
+    this.#forgetStop = undefined;
   }
 
   addLostLease(lease: Lease): void {

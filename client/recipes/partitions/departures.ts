@@ -1,0 +1,35 @@
+/**
+ * Ends the reservation for a worker that stops while the workers return from an outage. That worker may have no key whose
+ * deletion the others could see, so it lists its former partitions in `partitions/NAME/departed/LEASE` for one TTL.
+ */
+import { parseJsonObject } from '#common/recipes/fields.js';
+import { put } from '../../api/txn.js';
+import type { RangeMirror } from '../runtime/range-mirror.js';
+import type { Worker } from '../runtime/worker.js';
+
+const DEPARTED = 'departed/';
+
+/** Gives up `indexes`, in the time that the worker has to revoke its lease. After a failure, the reservation remains. */
+export function announceDeparture({ deps, lease }: Worker, prefix: string, indexes: readonly number[]): void {
+  const write = put(`${prefix}${DEPARTED}${lease.id}`, JSON.stringify({ indexes }), { ttl: lease.ttlMs });
+  deps
+    .txn()
+    .then(write)
+    .commit({ timeout: Math.min(deps.timeoutMs, lease.ttlMs) })
+    .catch(() => undefined);
+}
+
+/** Returns whether any free partition has a former owner that may still return. */
+export function hasMissingOwner(
+  copy: RangeMirror,
+  prefix: string,
+  owners: ReadonlyMap<number, unknown>,
+  count: number,
+): boolean {
+  const departed = new Set(
+    [...copy.keys.values()]
+      .filter(({ key }) => key.startsWith(DEPARTED, prefix.length))
+      .flatMap((kv) => parseJsonObject(kv.text())['indexes']),
+  );
+  return Array.from({ length: count }).some((_, index) => !owners.has(index) && !departed.has(index));
+}
