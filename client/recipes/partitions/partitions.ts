@@ -20,6 +20,7 @@ import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import { Assignment } from './assignment.js';
+import { hasMissingOwner } from './departures.js';
 import { earlyLimits, inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
 import { planFor } from './partition-plan.js';
 import { isReserving, WorkerHistory } from './worker-history.js';
@@ -157,6 +158,7 @@ class PartitionWorker {
     const worker = this.#worker;
     const { lease, deps } = worker;
     const { name, count, stopTimeout } = this.#settings;
+    this.#history.recoverAfter(worker, this.#prefix);
     const { lostLeases } = this.#history;
     const record = encodeWorker({ name: deps.instance, count, returning: lostLeases.length > 0 || undefined });
     // One transaction replaces the worker's key, so that the shares of the other workers do not change.
@@ -190,10 +192,12 @@ class PartitionWorker {
         copy,
         released.map(({ partition }) => partition),
       );
-    const reservedMs = isReserving(workers) && owners.size < count ? this.#reservedUntil - deps.clock.now() : 0;
+    const isReserved = isReserving(workers) && hasMissingOwner(copy, this.#prefix, owners, count);
+    const reservedMs = isReserved ? this.#reservedUntil - deps.clock.now() : 0;
     if (workers.get(lease.id)?.returning === true) return this.#recover(copy, workers, owners, reservedMs);
     if (reservedMs > 0) return reservedMs;
     const expected = workers.get(lease.id)?.expected;
+    this.#history.endRecovery();
     this.#history.indexes = [...this.#owned.keys()];
     this.#history.workerCount = workers.size;
     this.#history.expected = expected;

@@ -73,6 +73,33 @@ describe('a partition after an outage', () => {
     expect(owners).toEqual(replaced);
   });
 
+  it.each([0, 9_000])('is not reserved for a worker that closes %i ms after its network is back', async (ms) => {
+    const { cluster, client, other } = await startWithClients();
+    const running = new Set<object>();
+    for (const own of [client, other]) {
+      void own.partitions('work', { count: 4 }).run(
+        async (partition) => {
+          running.add(partition);
+          await aborted(partition.signal);
+          running.delete(partition);
+        },
+        { ttl: 40_000 },
+      );
+    }
+    await cluster.advance(1_000);
+    cluster.isolate(client);
+    const healOther = cluster.isolate(other);
+    await cluster.advance(50_000);
+    healOther();
+    await cluster.advance(ms);
+    await cluster.advanceUntil(other.close());
+    cluster.heal();
+    await cluster.advance(10_000);
+    expect(running.size).toBe(4);
+    await cluster.advance(40_000);
+    expect(await client.kv.count({ prefix: 'partitions/work/departed/' })).toBe(0);
+  });
+
   it.each(['returns', 'hangs'])('waits for its own earlier callback, which %s', async (end) => {
     const { cluster, client } = await startWithClients();
     const step = createDeferred<void>();
