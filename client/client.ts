@@ -426,7 +426,8 @@ export class Client implements AsyncDisposable {
    *
    * A lock or election callback that awaits the first call loses its lock. For any other awaiting callback, `close`
    * resolves when the other callbacks and the pending writes have ended, and the client finishes closing when the callback
-   * has returned. If the async stack trace does not show the `await`, `close` first waits for its `timeout`.
+   * has returned. If the async stack trace does not show the `await`, `close` first waits for its `timeout`, and the
+   * work counts as done only if the callback then returns at once.
    */
   close(options: { readonly timeout?: number } = {}): Promise<void> {
     const timeoutMs = closeTimeoutOf(this.#deps.logger, options ?? {});

@@ -2,6 +2,7 @@
  * Finds out which functions await the current one, from V8's async stack trace. An async context cannot show that,
  * because it also passes to the timers and signal handlers that a function registers.
  */
+import { AsyncResource } from 'node:async_hooks';
 
 const FRAMES_MAX = 500;
 
@@ -10,12 +11,38 @@ const FRAMES_MAX = 500;
  * a promise that has several handlers and at code without native `await`, and other runtimes may have none.
  */
 export function awaitingCallSites(): readonly NodeJS.CallSite[] {
+  return callSites((site) => site.isAsync());
+}
+
+/** Whether a timer or an event of `process`, such as `unhandledRejection`, has called the current code synchronously. */
+export function isInTimerOrProcessEvent(): boolean {
+  const isDispatch = (site: NodeJS.CallSite): boolean =>
+    site.getTypeName() === 'Timeout' || (site.getTypeName() === 'process' && site.getFunctionName() === 'emit');
+  return callSites((site) => !site.isAsync() && isDispatch(site)).length > 0;
+}
+
+/**
+ * Returns a promise that calls `wait` for each of its handlers. The trace inside `wait` then continues into that handler,
+ * whereas it ends at an ordinary promise with several handlers. `wait` runs in the current async context, and must
+ * settle like `result`.
+ */
+export function tracePerHandler(result: Promise<void>, wait: () => Promise<void>): Promise<void> {
+  const waitInContext = AsyncResource.bind(wait);
+  class TracedPromise extends Promise<void> {
+    static override readonly [Symbol.species] = Promise;
+    // oxlint-disable-next-line unicorn/no-thenable -- `await` skips the `then` of a native promise, but calls that of a subclass
+    override then: Promise<void>['then'] = (onResolved, onRejected) => waitInContext().then(onResolved, onRejected);
+  }
+  return new TracedPromise((resolve) => resolve(result));
+}
+
+function callSites(isSelected: (site: NodeJS.CallSite) => boolean): readonly NodeJS.CallSite[] {
   const settings = { stackTraceLimit: FRAMES_MAX, prepareStackTrace: (_: Error, sites: unknown): unknown => sites };
   const saved = Object.keys(settings).map((name) => [name, Reflect.get(Error, name) as unknown] as const);
   try {
     for (const [name, value] of Object.entries(settings)) Reflect.set(Error, name, value);
     const sites: unknown = new Error('awaiting call sites').stack;
-    return Array.isArray(sites) ? (sites as NodeJS.CallSite[]).filter((site) => site.isAsync()) : [];
+    return Array.isArray(sites) ? (sites as NodeJS.CallSite[]).filter(isSelected) : [];
   } catch {
     // A library that intercepts `prepareStackTrace` may pass incomplete call sites.
     return [];

@@ -52,6 +52,7 @@ await client.kv.put('presence', '', { lease: await client.lease.grant(options) }
 await KINDS[kind]?.(async ({ stopSignal }) => {
   await PLACES[place]?.();
   if (!stopSignal.aborted) await once(stopSignal, 'abort');
-  await sleep(100);
+  // Without a trace, only an immediate return shows that the callback has awaited `close`.
+  if (trace !== 'no trace' || place !== 'the callback') await sleep(100);
   console.log('returned');
 }).catch((error: { code: string }) => console.error(`rejected with ${error.code}`));

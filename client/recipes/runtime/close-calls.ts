@@ -1,6 +1,7 @@
 /**
  * Tracks the pending calls of `client.close` in the async context of a callback. The callback may await such a call, so a
- * timeout first lets the call resolve, before it takes the callback's work away.
+ * timeout first lets the call resolve, before it takes the callback's work away. The call may instead come from a
+ * handler whose teardown makes the callback return unfinished, so only an immediate return then counts.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 
@@ -10,13 +11,20 @@ export const RETURN_MS = 500;
 export interface CloseCall<Task> {
   readonly callers: readonly Task[];
   /** Whether a timeout lets the call resolve before the client has closed. */
-  readonly resolvesEarly: boolean;
+  resolvesEarly: boolean;
+  /** Whether the promise of the call has a handler. Without one, no code of the application follows the call. */
+  isHandled: boolean;
+  /** The callers that an async stack trace has shown to await the call. */
+  awaiting: readonly Task[];
   /** Whether a timeout has passed. The callers then count as awaiting the call. */
   isOverdue: boolean;
 }
 
-export class CloseCalls<Task> {
+export class CloseCalls<Task extends object> {
   readonly #pending = new Set<CloseCall<Task>>();
+  readonly #returned = new WeakSet<Task>();
+  readonly #unfinished = new WeakSet<Task>();
+  readonly #expired = new WeakSet<Task>();
 
   /** Returns a function that removes the call again. */
   add(call: CloseCall<Task>): () => void {
@@ -39,8 +47,32 @@ export class CloseCalls<Task> {
 
   /** Calls `onTimeout` at once, or with the returned timer if `task` may be waiting for `close`. */
   expire(clock: Clock, task: Task | undefined, onTimeout: () => void): Timer | undefined {
-    if (task !== undefined && this.unblock(task).length > 0) return clock.setTimer(onTimeout, RETURN_MS);
-    onTimeout();
-    return undefined;
+    const expire = (): undefined => {
+      if (task !== undefined) this.#expired.add(task);
+      onTimeout();
+    };
+    return task !== undefined && this.unblock(task).length > 0 ? clock.setTimer(expire, RETURN_MS) : expire();
+  }
+
+  /** Whether a timeout has ended `task` while its callback was running. */
+  hasExpired(task: Task): boolean {
+    return this.#expired.has(task);
+  }
+
+  /** Marks the work of `tasks` as unfinished, unless their callbacks return in the current tick. */
+  requireReturn(clock: Clock, tasks: readonly Task[]): void {
+    // The task of a schedule can have run earlier callbacks.
+    for (const task of tasks) this.#returned.delete(task);
+    clock.defer(() => {
+      for (const task of tasks) if (!this.#returned.has(task)) this.#unfinished.add(task);
+    });
+  }
+
+  onReturn(task: Task): void {
+    this.#returned.add(task);
+  }
+
+  isUnfinished(task: Task): boolean {
+    return this.#unfinished.has(task);
   }
 }

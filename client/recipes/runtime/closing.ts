@@ -1,14 +1,15 @@
 /** The effects of `client.close` that depend on what a running callback awaits. See docs/guides/shutdown.md. */
-import { createDeferred } from '#common/deferred.js';
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Caller } from '../../calls/caller.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
+import { isInTimerOrProcessEvent, tracePerHandler } from '../../lib/async-stack.js';
 import type { Clock } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { type CloseCall, RETURN_MS } from './close-calls.js';
-import { hasSignalHandler, isRecordable, type RunningTasks, type Task } from './running-tasks.js';
+import { hasExpired, hasSignalHandler, isRecordable, type RunningTasks, type Task } from './running-tasks.js';
 import { stopReason } from './stopping.js';
 
 /** A callback may start to await a promise at any time, and no event reports that. */
@@ -56,7 +57,7 @@ export class Closing {
         .finally(() => this.#finish())
         .then(resolve, reject);
     }
-    if (this.#deps.tasks.callers().length > 0) return this.#waitInCallback(isFirst);
+    if (this.#deps.tasks.callers().length > 0) return this.#callInCallback(isFirst);
     this.#calledOutside.resolve();
     return promise;
   }
@@ -75,9 +76,9 @@ export class Closing {
     const startedAt = clock.now();
     this.#state = 'overtime';
     this.#overtime.resolve();
+    await waitAtMost(clock, RETURN_MS, tasks.waitForCallbacks(unblocked));
     // These callbacks may have spent their whole timeout waiting, so they get it again, unless that delays another call.
-    const returned = tasks.waitForCallbacks(unblocked);
-    await waitAtMost(clock, RETURN_MS, returned);
+    const returned = tasks.waitForCallbacks(unblocked.filter((task) => !tasks.closeCalls.isUnfinished(task)));
     if (timeoutMs > RETURN_MS)
       await waitAtMost(clock, timeoutMs - RETURN_MS, Promise.race([returned, this.#calledOutside.promise]));
     this.#state = 'closing';
@@ -86,19 +87,21 @@ export class Closing {
 
   /**
    * Throws CLOSED if work that would be recorded as done is known to await the loop. Any other loop in such work may run in
-   * the background, where an error would be an unhandled rejection. It ends when the work has ended, or when the work's
-   * client is closed and can record nothing.
+   * the background, where an error would be an unhandled rejection. Such a loop ends without an error if the callback ends
+   * without it, and throws when a timeout has taken the work from the callback.
    */
   readonly endLoop: EndLoop = async (isLeft) => {
     const { tasks } = this.#deps;
     const isInWork = (): boolean => this.hasBegun && !isLeft() && tasks.enclosing().some(isRecorded);
     if (!isInWork()) return;
+    const work = tasks.enclosing().filter(isRecorded);
     this.#pendingLoops += 1;
     try {
       for (await this.#nextTick(); isInWork(); await this.#nextCheck()) {
-        if (tasks.awaiting().some(isRecorded)) throw stopReason('the client is closing');
-        if (this.#state === 'closed' && !tasks.enclosing().some(isRecordable)) return;
+        const isAbandoned = this.#state === 'closed' && !tasks.enclosing().some(isRecordable);
+        if (isAbandoned || tasks.awaiting().some(isRecorded)) throw stopReason('the client is closing');
       }
+      if (!isLeft() && work.some(hasExpired)) throw stopReason('the client is closing');
     } finally {
       this.#pendingLoops -= 1;
     }
@@ -114,22 +117,36 @@ export class Closing {
     if (this.#pendingLoops > 0) await this.#nextTick();
   }
 
-  async #waitInCallback(isFirst: boolean): Promise<void> {
-    const { tasks, caller } = this.#deps;
-    const resolvesEarly = (awaiting: readonly Task[]): boolean =>
-      awaiting.some((task) => !isFirst || task.keepsClientOpen === true || isRecorded(task));
-    const callers = tasks.callers();
-    // A signal handler exits or tears the application down next, so a timeout must not leave the client open for it.
-    const mayBeHandler = callers.some(hasSignalHandler);
-    const isOverdue = !mayBeHandler && this.#state === 'overtime';
-    const call = { callers, resolvesEarly: !mayBeHandler && resolvesEarly(callers), isOverdue };
+  #callInCallback(isFirst: boolean): Promise<void> {
+    const callers = this.#deps.tasks.callers();
+    // A handler exits or tears the application down next, so a timeout must not leave the client open for it.
+    const resolvesEarly = !callers.some(hasSignalHandler) && staysOpenFor(callers, isFirst);
+    const isInHandler = isInTimerOrProcessEvent();
+    const isOverdue = resolvesEarly && !isInHandler && this.#state === 'overtime';
+    const call: CloseCall<Task> = { callers, resolvesEarly, isOverdue, isHandled: false, awaiting: [] };
+    const decided = createDeferred<void>();
+    const result = this.#waitInCallback(call, isFirst, decided);
+    return tracePerHandler(result, async () => {
+      call.isHandled = true;
+      if (isInHandler && call.awaiting.length === 0) call.resolvesEarly = false;
+      await this.#untilAwaited(call, decided);
+      if (call.awaiting.length > 0) call.resolvesEarly = resolvesEarly;
+      await result;
+    });
+  }
+
+  async #waitInCallback(call: CloseCall<Task>, isFirst: boolean, decided: Deferred<void>): Promise<void> {
+    const { tasks, caller, clock } = this.#deps;
     const forget = tasks.closeCalls.add(call);
     try {
-      const awaiting = await this.#untilAwaited(call);
-      if (resolvesEarly(awaiting)) {
+      await this.#untilAwaited(call, decided);
+      const awaiting = call.isOverdue ? tasks.callers() : call.awaiting;
+      if (staysOpenFor(awaiting, isFirst)) {
         // The process may exit next.
         const flushed = tasks.waitForOthers(tasks.callers()).then(() => caller.writes.settled());
         await Promise.race([this.#closed.promise, this.#overtime.promise, flushed]);
+        if (call.isHandled && call.awaiting.length === 0)
+          tasks.closeCalls.requireReturn(clock, awaiting.filter(isRecorded));
         if (tasks.callers().length > 0) return;
       } else {
         forget();
@@ -141,14 +158,18 @@ export class Closing {
     }
   }
 
-  /** Returns the tasks that await `call`, as soon as there are any. Returns none if its callers or the client end first. */
-  async #untilAwaited(call: CloseCall<Task>): Promise<readonly Task[]> {
+  /** Sets `call.awaiting` from the trace. Resolves when that is set, `call` is overdue, or its callers or the client end. */
+  async #untilAwaited(call: CloseCall<Task>, decided: Deferred<void>): Promise<void> {
     const { tasks } = this.#deps;
-    for (await this.#nextTick(); this.#state !== 'closed' && tasks.callers().length > 0; await this.#nextCheck()) {
-      const awaiting = call.isOverdue ? tasks.callers() : tasks.awaiting().filter((task) => tasks.has(task));
-      if (awaiting.length > 0) return awaiting;
+    const isCaller = (task: Task): boolean => tasks.has(task) && call.callers.includes(task);
+    await this.#nextTick();
+    while (this.#state !== 'closed' && call.callers.some(isCaller)) {
+      if (call.awaiting.length === 0) call.awaiting = tasks.awaiting().filter(isCaller);
+      if (call.awaiting.length > 0 || call.isOverdue) break;
+      await Promise.race([this.#nextCheck(), decided.promise]);
     }
-    return [];
+    // Wakes this method for the other handlers of the call.
+    decided.resolve();
   }
 
   #nextCheck(): Promise<unknown> {
@@ -164,6 +185,11 @@ export class Closing {
 
 function isRecorded(task: Task): boolean {
   return task.isRecorded === true;
+}
+
+/** Whether `close` resolves before the client has closed, if `tasks` await it. */
+function staysOpenFor(tasks: readonly Task[], isFirstCall: boolean): boolean {
+  return tasks.some((task) => !isFirstCall || task.keepsClientOpen === true || isRecorded(task));
 }
 
 function timeoutWarning(timeoutMs: number, count: number): string {

@@ -57,6 +57,11 @@ export function isRecordable(task: Task): boolean {
   return recorders.get(task)?.isClosed === false;
 }
 
+/** Whether a timeout has ended the recorded `task` while its callback was running. */
+export function hasExpired(task: Task): boolean {
+  return recorders.get(task)?.closeCalls.hasExpired(task) === true;
+}
+
 export class RunningTasks {
   readonly closeCalls = new CloseCalls<Task>();
   readonly ownCallbacks = new OwnCallbacks();
@@ -224,6 +229,14 @@ export class RunningTasks {
   close(): void {
     this.#isClosed = true;
     this.#stopObserving?.();
+  }
+
+  /** Throws the reason of `stopSignal` if the current callback has returned too late after its call of `close`. */
+  checkReturn(): void {
+    const task = this.stopSignal.aborted ? enclosingTasks().at(-1) : undefined;
+    if (task === undefined) return;
+    if (this.closeCalls.isUnfinished(task)) throw this.stopSignal.reason;
+    this.closeCalls.onReturn(task);
   }
 
   #isAnyRunning(tasks: readonly Task[]): boolean {

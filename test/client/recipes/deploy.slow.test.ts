@@ -9,8 +9,28 @@ import { workerRows } from './contract/worker-rows.js';
 
 const ROWS = { ...lockRows, ...workerRows, ...dataRows };
 const queueOf = (client: Client) => client.queue('x', { value: numberSchema });
-/** The async stack trace ends at a promise with two handlers. */
-const untraced = (promise: Promise<void>): Promise<void> => (void promise.then(noop), promise);
+/** The async stack trace ends at a callback-style wrapper. */
+const untraced = (promise: Promise<void>): Promise<void> =>
+  new Promise((resolve, reject) => void promise.then(() => resolve(), reject));
+const withSecondHandler = (promise: Promise<void>): Promise<void> => (void promise.then(noop), promise);
+const IS_DONE = {
+  queue: (other: Client) =>
+    queueOf(other)
+      .stats()
+      .then(({ ready, delayed, active }) => ready + delayed + active === 0),
+  once: async (other: Client) => (await other.once('x', () => 'again')) !== 'again',
+  cron: async (other: Client) => (await other.schedules.history('x')).some(({ state }) => state === 'succeeded'),
+};
+/** Recorded work, with each timeout that can end it during `close`. */
+const TIMEOUTS = [
+  ['queue', {}],
+  ['once', {}],
+  ['cron', {}],
+  ['queue', { stopTimeout: 2_000 }],
+  ['queue', { jobTimeout: 3_000 }],
+  ['once', { stopTimeout: 2_000 }],
+  ['cron', { stopTimeout: 2_000 }],
+] as const;
 const LOOPS: Record<string, (client: Client, options: { signal?: AbortSignal }) => AsyncIterable<unknown>> = {
   watch: (client, options) => client.watch('k', options),
   keyspace: (client, options) => client.keyspace('k/', { value: numberSchema }).watch(options),
@@ -50,7 +70,9 @@ describe.each(Object.entries(LOOPS))('a loop over %s that client.close interrupt
   it('ends in a job that has passed its stopSignal, or does not await the loop', async () => {
     expect(await endIn('queue', (loop, { stopSignal }) => loop({ signal: stopSignal }))).toBe('ended');
     expect(await endIn('queue', (loop, { stopSignal }) => (void loop(), aborted(stopSignal)))).toBe('ended');
-    expect(await endIn('queue', (loop) => (void loop(), never()))).toBe(name === 'observe' ? 'ended' : 'still running');
+    expect(await endIn('queue', (loop) => (void loop(), never()))).toBe(
+      name === 'observe' ? 'CLOSED' : 'still running',
+    );
   });
 
   it('ends before close resolves if jobs share it, and completes none of them', async () => {
@@ -68,19 +90,18 @@ describe.each(Object.entries(LOOPS))('a loop over %s that client.close interrupt
     expect(ready + active).toBe(2);
   });
 
-  it('does not complete the job of another client, and ends when that client has closed', async () => {
+  it('does not complete the job of another client, and throws when that client has closed', async () => {
     const { cluster, client, other } = await startWithClients();
-    let hasEnded = false;
+    let error: unknown;
     const loop = async (): Promise<void> => {
       for await (const _ of open(client, {}));
-      hasEnded = true;
     };
-    void ROWS.queue.run(other, () => untraced(loop()), {});
+    void ROWS.queue.run(other, () => untraced(loop()).catch((thrown: unknown) => void (error = thrown)), {});
     await cluster.advance(2_000);
     await Promise.all([client.close(), cluster.advance(2_000)]);
     expect(await queueOf(other).stats()).toMatchObject({ active: 1 });
     await Promise.all([other.close(), cluster.advance(7_000)]);
-    expect(hasEnded).toBe(true);
+    expect(error).toMatchObject({ code: 'CLOSED' });
   });
 });
 
@@ -103,6 +124,58 @@ describe('client.close in the signal handler of a job that outlasts it', () => {
       expect([leases, ready + active]).toEqual([0, 1]);
     },
   );
+});
+
+describe.each(TIMEOUTS)('work of %s with %j that outlasts client.close', (kind, options: object) => {
+  it('is not recorded if it returns because of the teardown after its own call', async () => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    const work = async (): Promise<void> => {
+      const application = new AbortController();
+      void client.close().then(() => application.abort());
+      while (!application.signal.aborted) await sleep(70);
+    };
+    await Promise.all([ROWS[kind].run(client, work, options).catch(noop), cluster.advance(8_000)]);
+    expect([await IS_DONE[kind](other), client.stats().leases]).toEqual([false, 0]);
+  });
+
+  it('gets CLOSED from a loop that it awaits without a trace', async () => {
+    const { cluster, client } = await startWithClients();
+    const ends: string[] = [];
+    const loop = async (): Promise<void> => {
+      for await (const _ of client.watch('k'));
+      ends.push('ended');
+    };
+    const work = () => untraced(loop()).catch(({ code }: QuorateError) => void ends.push(code));
+    ROWS[kind].run(client, work, options).catch(noop);
+    await cluster.advance(2_000);
+    await cluster.advanceUntil(client.close());
+    expect(ends).toEqual(['CLOSED']);
+  });
+});
+
+describe('a job that outlasts its own call of client.close', () => {
+  const events: NodeJS.EventEmitter = process;
+  it.each<[string, (handler: () => void) => unknown]>([
+    ['an event of the process', (handler) => events.once('failure', handler).emit('failure')],
+    ['a timer', (handler) => setTimeout(handler)],
+  ])('is not recorded if the teardown in %s ends it at once', async (_, dispatch) => {
+    const { cluster, client, other } = await startWithClients();
+    const [called, down] = [new AbortController(), new AbortController()];
+    const shutDown = (): void => {
+      void client.close().then(() => down.abort(client.stats().leases));
+      called.abort();
+    };
+    void ROWS.queue.run(client, () => (dispatch(shutDown), aborted(down.signal)), {});
+    await Promise.all([cluster.advance(500), aborted(called.signal)]);
+    await cluster.advance(8_000);
+    expect([await IS_DONE.queue(other), down.signal.reason]).toEqual([false, 0]);
+  });
+
+  it('gets the timeout again if no code waits for that call', async () => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    await cluster.advanceUntil(ROWS.queue.run(client, () => (void client.close(), sleep(8_000)), {}));
+    expect(await IS_DONE.queue(other)).toBe(true);
+  });
 });
 
 describe('a callback that awaits client.close', () => {
@@ -138,29 +211,17 @@ describe('a callback that awaits client.close', () => {
 });
 
 describe.each([
-  ['with a trace', (client: Client) => client.close()],
-  ['without a trace', (client: Client) => untraced(client.close())],
-])('work that awaits client.close %s', (_, close) => {
-  const IS_DONE = {
-    queue: (other: Client) =>
-      queueOf(other)
-        .stats()
-        .then(({ ready, delayed, active }) => ready + delayed + active === 0),
-    once: async (other: Client) => (await other.once('x', () => 'again')) !== 'again',
-    cron: async (other: Client) => (await other.schedules.history('x')).some(({ state }) => state === 'succeeded'),
-  };
-
-  it.each([
-    ['queue', {}, 3_000],
-    ['once', {}, 3_000],
-    ['cron', {}, 3_000],
-    ['queue', { stopTimeout: 2_000 }, 100],
-    ['queue', { jobTimeout: 2_000 }, 100],
-    ['once', { stopTimeout: 2_000 }, 100],
-    ['cron', { stopTimeout: 2_000 }, 100],
-  ] as const)('is recorded by %s with %j if it returns %i ms later', async (kind, options: object, ms) => {
+  ['with a trace', (client: Client) => client.close(), true],
+  ['beside a second handler', (client: Client) => withSecondHandler(client.close()), true],
+  ['without a trace', (client: Client) => untraced(client.close()), false],
+])('work that awaits client.close %s', (_, close, mayContinue) => {
+  it.each(TIMEOUTS)('is recorded by %s with %j', async (kind, options: object) => {
     const { cluster, client, other, sleep } = await startWithClients();
-    const running = ROWS[kind].run(client, () => close(client).then(() => sleep(ms)), options);
+    const running = ROWS[kind].run(
+      client,
+      () => close(client).then(() => (mayContinue ? sleep(1_500) : undefined)),
+      options,
+    );
     await Promise.all([running, cluster.advance(12_000)]);
     expect([await IS_DONE[kind](other), client.stats().leases]).toEqual([true, 0]);
   });
