@@ -74,6 +74,7 @@ export async function runHeld<Result>(
   const started = nextSerial();
   try {
     const result = await (name === undefined ? callback() : deps.tasks.ownCallbacks.run(name, lease, callback));
+    deps.tasks.checkReturn();
     return { fate: 'done', result };
   } catch (error) {
     const carried = carriedCauses(error, deps.state(), lease, started);
