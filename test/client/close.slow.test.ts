@@ -89,6 +89,7 @@ const lease: Rows<Leases> & Rows<Pick<Lease, 'revoke'>> = {
     return () => client.lease.timeToLive(id);
   },
   revokeAll: nothing,
+  grantWith: nothing,
 };
 const ofLease: Rows<Lease> = {
   revoke: lease.revoke,
@@ -116,7 +117,7 @@ const txn: Rows<Txn> = {
 };
 
 const mutex: Rows<Mutex> = {
-  acquireToRun: null,
+  acquireToRun: nothing,
   acquire: (client) => () => client.mutex(BUSY).acquire(),
   tryAcquire: (client) => () => client.mutex(fresh()).tryAcquire(),
   run: (client) => () => client.mutex(fresh(), { keepFor: 60_000 }).run((grant) => aborted(grant.signal)),
