@@ -24,6 +24,13 @@ function ctl(line: string, user = 'root'): Promise<Outcome> {
   return runCtl(line.split(' '), { environment });
 }
 
+/** Returns the output of a command that must succeed. */
+async function outputOf(line: string): Promise<string> {
+  const { code, errors, output } = await ctl(line);
+  expect({ code, errors }).toMatchObject({ code: 0 });
+  return output;
+}
+
 const json = async (line: string, user?: string): Promise<unknown> =>
   JSON.parse((await ctl(`${line} -o json`, user)).output);
 
@@ -112,24 +119,33 @@ describe('quoratectl du', () => {
 });
 
 describe('the listings of quoratectl', () => {
-  it.each(['ls', 'ls own', 'ls --namespace own/', 'tree --depth 1', 'history blobs/a', 'history nothing'])(
-    '%s reads no range and opens no watch',
-    async (line) => {
-      const spies = [vi.spyOn(KvMember.prototype, 'range'), vi.spyOn(KvMember.prototype, 'watch')];
-      await ctl(line);
-      expect(spies.map((spy) => spy.mock.calls.length)).toEqual([0, 0]);
-      for (const spy of spies) spy.mockRestore();
-    },
-  );
+  it.each([
+    ['ls', 'blobs/'],
+    ['ls own', 'own/'],
+    ['ls --namespace own/', 'queue/'],
+    ['tree --depth 1', 'blobs/'],
+    ['history blobs/a', 'vvv'],
+    ['history nothing', 'no history found'],
+  ])('%s reads no range and opens no watch', async (line, text) => {
+    const spies = [vi.spyOn(KvMember.prototype, 'range'), vi.spyOn(KvMember.prototype, 'watch')];
+    const { output, errors } = await ctl(line);
+    expect(output + errors).toContain(text);
+    expect(spies.map((spy) => spy.mock.calls.length)).toEqual([0, 0]);
+    for (const spy of spies) spy.mockRestore();
+  });
 
   it.each(['ls', 'ls --namespace own/', 'tree --depth 1', 'queues ls', 'cron ls -o raw'])(
     '%s prints the same for a member without the Keyspace service',
-    async (line) => expect((await ctl(line)).output).toBe((await withoutKeyspace(() => ctl(line))).output),
+    async (line) => {
+      const output = await outputOf(line);
+      expect(output).toMatch(/own\/|queue\//);
+      expect(await withoutKeyspace(() => outputOf(line))).toBe(output);
+    },
   );
 
   it('draws the levels of a tree below a large directory', async () => {
-    const whole = (await ctl('tree')).output.split('\n');
-    const lines = (await ctl('tree --depth 2')).output.split('\n');
+    const whole = (await outputOf('tree')).split('\n');
+    const lines = (await outputOf('tree --depth 2')).split('\n');
     const levels = whole.filter((line) => !/^.{8,}[├└]/u.test(line));
     expect(lines.map((line) => line.replace(/ \(\d+ keys?\)$/, '')).join() === levels.join()).toBe(true);
   });

@@ -80,6 +80,22 @@ describe.each(Object.entries(recipes))('%s', (name, start: Start) => {
     });
   });
 
+  it.each([1_000, 8_000])(
+    'repeats work that returns on its signal while the members are still down for %i ms',
+    async (ms) => {
+      const { cluster, client } = await startWithClients();
+      const signals: AbortSignal[] = [];
+      start(client, ({ signal }) => (signals.push(signal) === 1 ? aborted(signal) : Promise.resolve())).catch(String);
+      await waitFor(cluster, () => signals.length > 0);
+      const mend = outages.restart(cluster);
+      await waitFor(cluster, () => signals.some((signal) => signal.aborted));
+      await cluster.advance(ms);
+      mend();
+      await cluster.advance(45_000);
+      expect(signals).toHaveLength(2);
+    },
+  );
+
   it('records finished work before a waiting process can take it', async () => {
     const { cluster, other, calls, finish, join } = await begin(start);
     join(other);

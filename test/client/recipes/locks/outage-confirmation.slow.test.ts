@@ -1,5 +1,7 @@
 /** Tests the confirmation of locks with `outageGrace` after a rollback of all disks, and with few permissions. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { createDeferred } from '../../../../common/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { enableAuth, ROOT } from '../../auth-fixture.js';
 import { SdkCluster } from '../../sdk-cluster.js';
@@ -83,4 +85,24 @@ it('a user without read permission keeps its locks through an outage, except a s
   });
   await cluster.run(kept.whenHeld());
   expect(stolen.state).toBe('lost');
+});
+
+it('after a rollback, the late acknowledgement of a job leaves another job with the same token', async () => {
+  const { cluster, client, connectOther, sleep, snapshot, outage } = await start();
+  const options = { value: z.string() };
+  const queue = client.queue('work', options);
+  const started: string[] = [];
+  const finish = createDeferred<void>();
+  const work = async ({ value }: { readonly value: string }): Promise<void> => {
+    started.push(value);
+    await finish.promise;
+  };
+  queue.process(work, { ttl: OPTIONS.ttl }).catch(() => undefined);
+  const disks = await snapshot();
+  await cluster.run(queue.add('rolled back'));
+  await sleep(200);
+  cluster.clock.setTimer(finish.resolve, 100);
+  await outage(disks, async () => cluster.run((await connectOther()).queue('work', options).add('new')));
+  await sleep(20_000);
+  expect(started).toEqual(['rolled back', 'new']);
 });

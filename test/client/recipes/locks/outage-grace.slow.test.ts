@@ -172,3 +172,15 @@ describe('a lock with outageGrace', () => {
     await expect(client.mutex('a').acquire({ ...options, lease })).rejects.toThrow('differs from');
   });
 });
+
+it.each([0, 120_000])(
+  'a mutex with keepFor applies an outageGrace of %i after a use with another',
+  async (outageGrace) => {
+    const mutex = client.mutex('m', { keepFor: 60_000 });
+    await mutex.run(() => undefined, { outageGrace: 120_000 - outageGrace });
+    const { signal } = await cluster.advanceUntil(mutex.acquire({ outageGrace }));
+    cluster.isolate(client);
+    await cluster.advance(30_000);
+    expect(signal.aborted).toBe(outageGrace === 0);
+  },
+);

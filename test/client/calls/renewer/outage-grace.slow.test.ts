@@ -1,0 +1,35 @@
+import { resolve } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { leaseIdNumber } from '../../../../client/core/ids.js';
+import type * as Sdk from '../../../../client/index.js';
+import { silentLogger } from '../../../../client/lib/logger.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.js';
+import { NodeSessionMember } from '../../../../server/member/session-member.js';
+import { FaultProxy } from '../../../harness/fault-proxy.js';
+import { serveMember } from '../../../server/rpc/served-member.js';
+
+const WAIT = { timeout: 30_000 };
+
+it('a renewal in the worker thread does not confirm a lock after an outage', { timeout: 120_000 }, async () => {
+  // Only the build has the script of the renewer thread.
+  const { connect }: typeof Sdk = await import(resolve(import.meta.dirname, '../../../../client/dist/index.js'));
+  const member = await serveMember();
+  const proxy = await FaultProxy.start(`127.0.0.1:${member.port}`);
+  onTestFinished(() => proxy.stop());
+  const client = await connect(proxy.endpoint, { leaseRenewer: 'worker', logger: silentLogger, ...WAIT });
+  onTestFinished(() => client.close());
+  const lease = await client.lease.grant({ ttl: 5_000, outageGrace: 120_000 });
+  const lock = await client.mutex('m').acquire({ lease });
+  await proxy.refuse();
+  await expect.poll(() => lease.state, WAIT).toBe('atRisk');
+
+  // The session cannot resume, so only the thread's renewals succeed.
+  const resume = vi.spyOn(NodeSessionMember.prototype, 'find').mockRejectedValue(new QuorateError('TOO_MANY_REQUESTS'));
+  onTestFinished(() => resume.mockRestore());
+  const renewedAt = () => member.node.timedLease(leaseIdNumber(lease.id))?.renewedAt ?? 0;
+  await proxy.listen();
+  for (let renewal = 0; renewal < 2; renewal += 1) await expect.poll(renewedAt, WAIT).toBeGreaterThan(renewedAt());
+  expect(() => lock.assertHeld()).toThrow('LEASE_AT_RISK');
+  resume.mockRestore();
+  await lock.whenHeld();
+});
