@@ -44,7 +44,12 @@ export class ClientPresence {
     this.#wasCalled = true;
   }
 
-  /** Like `called`, until the returned idempotent function is called. A call can wait long, as for a lock. */
+  /** Whether a call is waiting, as for a lock. That does not prove that its client is still reachable. */
+  get hasOpenCalls(): boolean {
+    return this.#openCalls > 0;
+  }
+
+  /** Like `called`. The call is open until the returned idempotent function is called. */
   openCall(): () => void {
     let open = 1;
     this.called();
@@ -86,6 +91,6 @@ export class ClientPresence {
       }
       if (isActive) return this.#clock.now() - tracked.since;
     }
-    return wasCalled || this.#openCalls > 0 ? 0 : undefined;
+    return wasCalled ? 0 : undefined;
   }
 }

@@ -1,6 +1,8 @@
 /** Tests that the members of a test cluster see their clients as real members do. */
-import { expect, it } from 'vitest';
-import { startWithClients } from '../client/fixture.js';
+import { describe, expect, it } from 'vitest';
+import { put } from '../../client/index.js';
+import { enableAuth, ROOT } from '../client/auth-fixture.js';
+import { startCluster, startWithClients } from '../client/fixture.js';
 
 const OPTIONS = { ttl: 10_000, outageGrace: 120_000 };
 
@@ -21,4 +23,78 @@ it('the leader ends the lock of an isolated holder after its TTL, while another 
   cluster.isolate(client);
   await cluster.advance(10_500);
   expect(await other.mutex('m').tryAcquire()).toBeTruthy();
+});
+
+describe('with short runs of a script as the only other clients, an absent holder', () => {
+  async function start() {
+    const cluster = await startCluster();
+    const holder = await cluster.connect('holder');
+    const lock = await holder.mutex('m').acquire(OPTIONS);
+    cluster.isolate(holder);
+    /** Resolves with whether the run has got the lock. */
+    const run = async (name = 'm', end = 'close'): Promise<boolean> => {
+      await cluster.advance(15_000);
+      const client = await cluster.connect(`run at ${cluster.now}`);
+      const held = await client.mutex(name).tryAcquire();
+      if (end === 'close') await cluster.advanceUntil(client.close());
+      else cluster.kill(client);
+      return held !== null;
+    };
+    return { cluster, holder, lock, run };
+  }
+
+  it('loses its lock to the third run', async () => {
+    const { run } = await start();
+    expect([await run(), await run(), await run()]).toEqual([false, false, true]);
+  });
+
+  it.each([
+    ['request another lock', 'other', 'close'],
+    ['lose their connections', 'm', 'kill'],
+  ])('keeps its lock if the runs %s', async (_, name, end) => {
+    const { cluster, lock, run } = await start();
+    for (let count = 0; count < 4; count += 1) await run(name, end);
+    cluster.heal();
+    await expect(cluster.advanceUntil(lock.whenHeld())).resolves.toBeUndefined();
+  });
+
+  it('keeps its lock after one run in each of several outages', async () => {
+    const { cluster, holder, lock, run } = await start();
+    for (let outage = 0; outage < 3; outage += 1) {
+      cluster.isolate(holder);
+      await run();
+      await cluster.advance(30_000);
+      cluster.heal();
+      await expect(cluster.advanceUntil(lock.whenHeld())).resolves.toBeUndefined();
+    }
+  });
+});
+
+describe('after an outage that is longer than the TTL of a session', () => {
+  it.each([
+    { ttl: 10_000, hasAuth: false },
+    { ttl: 10_000, hasAuth: true },
+    { ttl: 600_000, hasAuth: false },
+  ])('a waiting commit is applied once: %o', async ({ ttl, hasAuth }) => {
+    const cluster = await startCluster();
+    if (hasAuth) await enableAuth(await cluster.connect('admin'));
+    const client = await cluster.connect('holder', hasAuth ? ROOT : {});
+    const lock = await client.mutex('m').acquire({ ttl, outageGrace: 3_600_000 });
+    const commit = client.txn().require(lock).then(put('key', '')).commit();
+    cluster.partition(cluster.members);
+    await cluster.advance(500_000);
+    cluster.heal();
+    await expect(cluster.advanceUntil(commit)).resolves.toMatchObject({ ok: true });
+    expect(await client.kv.get('key')).toMatchObject({ version: 1 });
+  });
+
+  it('the session has expired if no outage grace has lasted', async () => {
+    const { cluster, client } = await startWithClients();
+    await client.mutex('m').acquire(OPTIONS);
+    const write = client.kv.put('key', '', { timeout: 600_000 });
+    cluster.partition(cluster.members);
+    await cluster.advance(400_000);
+    cluster.heal();
+    await expect(cluster.advanceUntil(write)).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+  });
 });

@@ -6,8 +6,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { QuorateError } from '../../lib/quorate-error.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogIndex, NodeId, Term } from '../../raft/types.js';
-import type { Command } from '../../state/model/command.js';
-import type { LeaseView } from '../../state/lease/lease-table.js';
+import type { Command, Stamp } from '../../state/model/command.js';
 import type { Applied } from '../../state/model/result.js';
 import { LeaseRequests, type LeaseWaiter } from './lease-requests.js';
 import type { TimedLease } from './lease-deadlines.js';
@@ -22,8 +21,8 @@ export interface LeasesDeps {
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly clock: Clock;
   readonly boot: number;
-  /** Returns the current lease table and the term of the last applied entry. */
-  readonly state: () => { readonly leases: LeaseView; readonly appliedTerm: Term };
+  /** Returns the current lease and lock tables, and the term of the last applied entry. */
+  readonly state: () => Pick<KeeperDeps, 'leases' | 'grants'> & { readonly appliedTerm: Term };
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
   readonly encode: (command: Command) => Uint8Array;
   readonly read: KeeperDeps['read'];
@@ -61,6 +60,11 @@ export class Leases {
     return this.#keeper?.waiting ?? 0;
   }
 
+  /** Whether this member leads, and keeps leases through an outage. */
+  isInOutage(now: number): boolean {
+    return this.#isKeeperCurrent() && this.#keeper?.isInOutage(now) === true;
+  }
+
   /** Returns a lease's deadline and last renewal, or undefined unless this member leads and the lease exists. */
   timed(id: bigint): TimedLease | undefined {
     return this.#keeper?.timed(id);
@@ -71,8 +75,8 @@ export class Leases {
     this.#requests.add(request, deadline, waiter);
   }
 
-  applied(index: LogIndex, command: Command, applied: Applied): void {
-    if (this.#isKeeperCurrent()) this.#keeper?.applied(index, command, applied);
+  applied(index: LogIndex, command: Command, applied: Applied, stamp?: Stamp): void {
+    if (this.#isKeeperCurrent()) this.#keeper?.applied(index, command, applied, stamp);
   }
 
   /** Handles lease requests from a follower, or lease responses from the leader. */
@@ -140,7 +144,7 @@ export class Leases {
       this.#keeper.close();
       this.#keeper = undefined;
     }
-    const { leases, appliedTerm } = state();
+    const { leases, grants, appliedTerm } = state();
     if (this.#keeper !== undefined || raft.role !== 'leader' || appliedTerm !== raft.term) return;
     const { clock, read, options, encode, observer, outages } = this.#deps;
     const checkpointMs = options.leaseCheckpointMs ?? LEASE_CHECKPOINT_MS;
@@ -148,6 +152,7 @@ export class Leases {
     this.#keeper = new LeaseKeeper({
       term: raft.term,
       leases,
+      grants,
       clock,
       propose,
       read,

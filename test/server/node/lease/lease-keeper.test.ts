@@ -25,6 +25,7 @@ class KeeperFixture {
   becomeLeader(): LeaseKeeper {
     this.keeper = new LeaseKeeper({
       outages: new Outages(),
+      grants: this.machine.grants,
       term: TERM,
       leases: this.machine.leases,
       clock: this.clock,

@@ -31,7 +31,10 @@ const answers: fc.Arbitrary<PeerMessage> = fc.record({
 });
 
 it('a client report round-trips', () => {
-  const sent: PeerMessage[] = [{ kind: 'clientReport', connectedMs: 2 ** 40 }];
+  const sent: PeerMessage[] = [
+    { kind: 'clientReport', connectedMs: 2 ** 40, isSilent: false },
+    { kind: 'clientReport', connectedMs: 0, isSilent: true },
+  ];
   expect(encodeFrames(sent).flatMap(messagesFrom)).toEqual(sent);
 });
 

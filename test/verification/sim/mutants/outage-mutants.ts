@@ -43,4 +43,16 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
       { file: 'node/lease/lease-keeper.ts', find: 'Math.min(wanted, ', replace: 'Math.min(now, wanted, ' },
     ],
   },
+  {
+    name: 'outage: sessions expire while leases wait',
+    focus: outageWith({ outage: 'clients cut off', fault: 'killed' }),
+    hazard: 'A holder keeps its lock, but its commit has an unknown outcome.',
+    replacements: [{ file: 'node/propose/session-refresh.ts', find: 'info.ttlMs / 2', replace: 'info.ttlMs * 2' }],
+  },
+  {
+    name: 'outage: pauses between contenders count as outages',
+    focus: outageWith({ outage: 'none', fault: 'killed' }),
+    hazard: 'A dead holder blocks a periodic script for its whole grace.',
+    replacements: [{ file: 'node/lease/contenders.ts', find: 'firstLeftAt >= ttlMs', replace: 'firstLeftAt < -ttlMs' }],
+  },
 ];

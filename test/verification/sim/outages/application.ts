@@ -1,5 +1,5 @@
 /** One SDK process of an outage drill, and the faults that it can have. */
-import { type Client, connect, isQuorateError } from '../../../../client/index.js';
+import { type Client, connect, isQuorateError, put } from '../../../../client/index.js';
 import { withSeededIds } from '../../../../testing/virtual/draws.js';
 import type { OutageScenario } from '../plan/draw-outages.js';
 import { sleep } from '../recipes/deployment.js';
@@ -11,6 +11,7 @@ import { describeHold, type Hold, type Holder, type Holds, passes } from './hold
 /** The name of the election. All other names are locks. */
 export const ELECTION = 'election';
 const CHECK_EVERY_MS = 100;
+const LONG_GRACE_MS = 3_600_000;
 
 export interface ApplicationDeps {
   readonly world: World;
@@ -68,6 +69,22 @@ export class Application implements Holder {
   /** Resolves when the thief's callback has started. */
   steal(name: string, hasGrace: boolean): Promise<void> {
     return new Promise((resolve) => void this.#hold(name, hasGrace, Infinity, resolve));
+  }
+
+  /** Acquires `name`, and returns a function that writes under the lock and resolves with the key's version. */
+  async prepareCommit(name: string): Promise<() => Promise<number | undefined>> {
+    const lock = await this.#client.mutex(name).acquire({ ttl: this.#deps.scenario.ttl, outageGrace: LONG_GRACE_MS });
+    return async () => {
+      await this.#client.txn().require(lock).then(put(name, '')).commit();
+      return (await this.#client.kv.get(name, { timeout: LONG_GRACE_MS }))?.version;
+    };
+  }
+
+  /** Requests `name` once and closes the client, as a script does. Resolves with whether it has got the lock. */
+  async runOnce(name: string): Promise<boolean> {
+    const lock = await this.#client.mutex(name).tryAcquire();
+    await this.#client.close();
+    return lock !== null;
   }
 
   inject(fault: OutageScenario['fault']): void {
