@@ -43,7 +43,6 @@ import { SaveQueue, type SavedBatch } from './persist/save-queue.js';
 import { HashCheck } from './apply/hash-check.js';
 import { StateListeners } from './apply/state-listeners.js';
 import { ClusterTime } from './propose/cluster-time.js';
-import { SessionRefresh } from './propose/session-refresh.js';
 import { Snapshots } from './persist/snapshots.js';
 import { Scheduler, type Ticked, Ticker } from './loop-timing.js';
 import type { ReadWaiter } from './read/revision-waits.js';
@@ -63,7 +62,6 @@ export class RaftNode implements PeerReceiver {
   readonly #leases: Leases;
   readonly #clientReports: ClientReports;
   readonly #clusterTime: ClusterTime;
-  readonly #sessionRefresh: SessionRefresh;
   readonly quorumClock: QuorumClock;
   readonly #level: ClusterLevel;
   readonly #router: ProposalRouter;
@@ -103,24 +101,13 @@ export class RaftNode implements PeerReceiver {
       encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command, origin);
     const shared = { raft, transport, clock, options };
     this.#clientReports = new ClientReports({ ...shared, isNeeded: () => this.machine.leases.withOutageGrace > 0 });
-    this.#leases = new Leases({
-      outages: this.#clientReports.outages,
-      ...shared,
-      observer,
-      boot: loaded.boot,
-      state: () => ({
-        leases: this.machine.leases,
-        grants: this.machine.grants,
-        appliedTerm: this.#applier.point.term,
-      }),
-      encode,
-      read: (waiter) => this.read(waiter),
-    });
-    const machine = (): StateMachine => this.machine;
     const state = () => ({ machine: this.machine, applied: this.#applier.point });
+    const { outages } = this.#clientReports;
+    const read = (waiter: ReadWaiter): void => this.read(waiter);
+    this.#leases = new Leases({ ...shared, outages, observer, boot: loaded.boot, state, encode, read });
+    const machine = (): StateMachine => this.machine;
     this.#features = options.features ?? FEATURES;
     this.#clusterTime = new ClusterTime({ raft, state, encode });
-    this.#sessionRefresh = new SessionRefresh({ raft, sessions: () => this.machine.sessions, encode });
     this.quorumClock = new QuorumClock({ raft, boot: loaded.boot, transport, clock, logger, options });
     this.#applier = new Applier(deps.machine, applied, {
       loaded: { memberId: loaded.memberId, boot: loaded.boot },
@@ -517,7 +504,6 @@ export class RaftNode implements PeerReceiver {
     this.#leases.tick(now);
     this.#clientReports.schedule();
     if (this.#raft.role === 'leader') raiseLevelForRoom(this.machine, this.#level, this.#budget.closedSessionsMax);
-    if (this.#leases.isInOutage(now)) this.#sessionRefresh.tick(now);
     this.#clusterTime.tick(now);
     this.quorumClock.tick(now);
     this.#hashCheck.tick(now);

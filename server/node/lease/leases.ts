@@ -5,9 +5,12 @@
 import type { Clock } from '../../lib/clock.js';
 import type { QuorateError } from '../../lib/quorate-error.js';
 import type { Raft } from '../../raft/raft.js';
-import type { LogIndex, NodeId, Term } from '../../raft/types.js';
+import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
 import type { Command, Stamp } from '../../state/model/command.js';
 import type { Applied } from '../../state/model/result.js';
+import type { StateMachine } from '../../state/state-machine.js';
+import type { Origin } from '../codec/command-codec.js';
+import { SessionRefresh } from '../propose/session-refresh.js';
 import { LeaseRequests, type LeaseWaiter } from './lease-requests.js';
 import type { TimedLease } from './lease-deadlines.js';
 import { type KeeperDeps, type KeeperRequest, LeaseKeeper } from './lease-keeper.js';
@@ -21,10 +24,13 @@ export interface LeasesDeps {
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly clock: Clock;
   readonly boot: number;
-  /** Returns the current lease and lock tables, and the term of the last applied entry. */
-  readonly state: () => Pick<KeeperDeps, 'leases' | 'grants'> & { readonly appliedTerm: Term };
+  /** Returns the current state machine and the last applied entry. */
+  readonly state: () => {
+    readonly machine: Pick<StateMachine, 'leases' | 'grants' | 'sessions'>;
+    readonly applied: EntryId;
+  };
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
-  readonly encode: (command: Command) => Uint8Array;
+  readonly encode: (command: Command, origin?: Origin) => Uint8Array;
   readonly read: KeeperDeps['read'];
   readonly outages: KeeperDeps['outages'];
   readonly options: NodeOptions;
@@ -40,6 +46,7 @@ interface Outbox {
 export class Leases {
   readonly #deps: LeasesDeps;
   readonly #requests: LeaseRequests;
+  readonly #sessionRefresh: SessionRefresh;
   #keeper: LeaseKeeper | undefined;
   /** Responses to forwarded lease requests, by follower. They are sent at the end of the Raft loop's iteration. */
   readonly #outboxes = new Map<NodeId, Outbox>();
@@ -49,6 +56,7 @@ export class Leases {
   constructor(deps: LeasesDeps) {
     this.#deps = deps;
     this.#requests = new LeaseRequests(deps.options.electionMs);
+    this.#sessionRefresh = new SessionRefresh({ ...deps, sessions: () => deps.state().machine.sessions });
   }
 
   /** The number of local requests that wait for the leader's response. */
@@ -58,11 +66,6 @@ export class Leases {
 
   get waiting(): number {
     return this.#keeper?.waiting ?? 0;
-  }
-
-  /** Whether this member leads, and keeps leases through an outage. */
-  isInOutage(now: number): boolean {
-    return this.#isKeeperCurrent() && this.#keeper?.isInOutage(now) === true;
   }
 
   /** Returns a lease's deadline and last renewal, or undefined unless this member leads and the lease exists. */
@@ -112,12 +115,13 @@ export class Leases {
     // A lease request needs only two round trips: one to the leader, and one from the leader to a quorum. If it has no
     // response after an election timeout, it is probably lost and is resent.
     this.#requests.tick(now, now - options.electionMs, raft.leader !== 0n);
+    if (this.#isKeeperCurrent() && this.#keeper?.isInOutage(now) === true) this.#sessionRefresh.tick(now);
   }
 
   /** Whether `step` has anything to do. */
   hasWork(now: number): boolean {
     const { raft, state } = this.#deps;
-    const needsKeeper = raft.role === 'leader' && state().appliedTerm === raft.term;
+    const needsKeeper = raft.role === 'leader' && state().applied.term === raft.term;
     if (needsKeeper !== (this.#keeper !== undefined)) return true;
     return (this.#requests.hasUnsent && raft.leader !== 0n) || this.#keeper?.hasWork(now) === true;
   }
@@ -144,15 +148,15 @@ export class Leases {
       this.#keeper.close();
       this.#keeper = undefined;
     }
-    const { leases, grants, appliedTerm } = state();
-    if (this.#keeper !== undefined || raft.role !== 'leader' || appliedTerm !== raft.term) return;
+    const { machine, applied } = state();
+    if (this.#keeper !== undefined || raft.role !== 'leader' || applied.term !== raft.term) return;
     const { clock, read, options, encode, observer, outages } = this.#deps;
     const checkpointMs = options.leaseCheckpointMs ?? LEASE_CHECKPOINT_MS;
     const propose: KeeperDeps['propose'] = (command) => raft.proposeOwn(encode(command));
     this.#keeper = new LeaseKeeper({
       term: raft.term,
-      leases,
-      grants,
+      leases: machine.leases,
+      grants: machine.grants,
       clock,
       propose,
       read,

@@ -54,12 +54,12 @@ const DEPOSED_LEADER_CONTINUES: readonly Replacement[] = [
   },
   {
     file: 'node/raft-node.ts',
-    find: '      read: (waiter) => this.read(waiter),',
+    find: 'state, encode, read });',
     replace:
       '      forward: (command) => {\n' +
       '        this.propose(command, Infinity, { applied: () => undefined, failed: () => undefined });\n' +
       '      },\n' +
-      '      read: (waiter) => this.read(waiter),',
+      '      state, encode, read });',
   },
 ];
 
@@ -141,13 +141,13 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/lease/leases.ts',
-        find: "|| raft.role !== 'leader' || appliedTerm !== raft.term) return;",
-        replace: "|| raft.role !== 'leader' || appliedTerm < 0) return;",
+        find: "|| raft.role !== 'leader' || applied.term !== raft.term) return;",
+        replace: "|| raft.role !== 'leader' || applied.term < 0) return;",
       },
       {
         file: 'node/lease/leases.ts',
-        find: "raft.role === 'leader' && state().appliedTerm === raft.term;",
-        replace: "raft.role === 'leader' && state().appliedTerm >= 0;",
+        find: "raft.role === 'leader' && state().applied.term === raft.term;",
+        replace: "raft.role === 'leader' && state().applied.term >= 0;",
       },
     ],
   },
