@@ -38,6 +38,23 @@ export function simulatorStep(seed: number, minutes: number): Step {
   };
 }
 
+export function programsStep(seed: number, minutes: number): Step {
+  return {
+    name: `generated programs from the seed ${seed}`,
+    args: () => [
+      ...['--import', 'tsx', 'test/verification/programs/main.ts', '--seeds', '1000000', '--first', String(seed)],
+      ...['--minutes', String(Math.max(1, Math.round(minutes)))],
+    ],
+    read: (output) => ({
+      findings: [...output.matchAll(/^seed (\d+) FAILED .*$/gm)].map(([what, failed]) => ({
+        what,
+        repeat: `npm run programs -- --first ${failed} --seeds 1 --shrink`,
+      })),
+      summary: /^\d+ seeds, \d+ failed.*$/m.exec(output)?.[0] ?? 'did not end',
+    }),
+  };
+}
+
 /** Returns a step that tests these mutants, first with the seed that last caught each, then with other seeds. */
 export function mutantStep(names: readonly string[]): Step {
   const flags = ['--known', '--seeds', '200'];

@@ -1,0 +1,97 @@
+/** Starts and closes the processes of a program. Each process runs all services. */
+import type { Client } from '../../../client/index.js';
+import { runCallback } from './callback.js';
+import { checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.js';
+import { mayBeLate } from './exceptions.js';
+import { recipeOf } from './recipes.js';
+import { type App, codeOf, OwnError, type ServiceRun, type World } from './world.js';
+
+const RETRY_MS = 2_500;
+/** A closed client has no timer once its callbacks have been over for this long. */
+const IDLE_MS = 1_000;
+
+/** Starts the next process of a slot. It appears in `world.apps` when it has connected. */
+export function startApp(world: World, slot: number): void {
+  const name = `p${slot}.${world.apps.filter((app) => app.slot === slot).length}`;
+  world.cluster.spawn(name, (client, process) => {
+    const timers = trackTimers(client);
+    const app: App = {
+      name,
+      slot,
+      client,
+      process,
+      state: 'open',
+      stop: new AbortController(),
+      pending: new Set(),
+      close: (timeout) => close(world, app, timeout, timers),
+    };
+    world.apps.push(app);
+    return Promise.all(world.services.map((service) => serve(world, app, service)));
+  });
+}
+
+/** Marks a process as stopped, and starts its successor unless the run is ending. */
+export function retire(world: World, app: App): void {
+  if (app.stoppedAt !== undefined) return;
+  app.stoppedAt = world.now;
+  if (!world.isCalm) world.outside.runInAsyncScope(() => startApp(world, app.slot));
+}
+
+async function serve(world: World, app: App, service: ServiceRun): Promise<void> {
+  const invoke = recipeOf(world, app, service);
+  while (app.stoppedAt === undefined) {
+    const invocation: Invocation = { app, service, calledAt: world.now, calls: [] };
+    app.pending.add(service);
+    try {
+      await invoke((work) => runCallback(world, invocation, work));
+      checkResolution(world, invocation);
+    } catch (error) {
+      world.cluster.note(`${app.name}: ${service.name} rejects with ${String(error)}`);
+      if (app.stoppedAt === undefined && !(error instanceof OwnError)) service.rejections.add(codeOf(error));
+      checkRejection(world, invocation, error);
+    }
+    app.pending.delete(service);
+    checkWait(world, invocation);
+    await app.process.sleep(world.isCalm ? 3 * RETRY_MS : RETRY_MS);
+  }
+}
+
+async function close(
+  world: World,
+  app: App,
+  timeout: number,
+  timers: ReadonlySet<{ readonly ms: number }>,
+): Promise<void> {
+  const deadline = world.now + timeout + TIMEOUT_SLACK_MS;
+  world.cluster.note(`${app.name} closes with a timeout of ${timeout} ms`);
+  app.state = 'closing';
+  retire(world, app);
+  await app.client.close({ timeout });
+  app.state = 'closed';
+  world.cluster.note(`${app.name}: close resolves`);
+  if (world.now > deadline && !mayBeLate(app)) world.report('close-overruns', undefined, app.name);
+  app.process.clock.setTimer(() => {
+    const calls = world.services.flatMap((service) => service.calls).filter((call) => call.app === app);
+    const isIdle = calls.every(({ endedAt = Infinity }) => endedAt < world.now - IDLE_MS);
+    if (isIdle && app.client.state === 'closed' && !mayBeLate(app))
+      for (const { ms } of timers) world.report('timer-after-close', undefined, `${ms} ms in ${app.name}`);
+  }, 1.5 * IDLE_MS);
+}
+
+/** Returns the live set of the client's timers that would keep a real process alive. */
+function trackTimers({ clock }: Client): ReadonlySet<{ readonly ms: number }> {
+  const timers = new Set<{ readonly ms: number }>();
+  const setTimer = clock.setTimer.bind(clock);
+  clock.setTimer = (callback, ms, options) => {
+    if (options?.unref || ms === Infinity) return setTimer(callback, ms, options);
+    const entry = { ms };
+    timers.add(entry);
+    const untracking = (action: () => void) => (): void => {
+      timers.delete(entry);
+      action();
+    };
+    const timer = setTimer(untracking(callback), ms, options);
+    return { cancel: untracking(() => timer.cancel()) };
+  };
+  return timers;
+}

@@ -1,0 +1,94 @@
+/** The callback of every recipe: it acts out a behavior, and records what happens. */
+import { checkLoss, checkOwnership, checkStart, type Invocation } from './checks.js';
+import { closeAfterWork, registerCloser } from './closers.js';
+import { APPROVAL_KEY } from './inputs.js';
+import { type Behavior, uses } from './plan.js';
+import { runNested, takeStep } from './steps.js';
+import { type Call, callsFor, codeOf, OwnError, type Work, type World } from './world.js';
+
+const STEP_MS = 2_000;
+const CALM: Behavior = { ms: 0, obeys: 'stopSignal' };
+
+/** Resolves with the index of the call in its service. */
+export function runCallback(world: World, { app, service, calls }: Invocation, work: Work): Promise<number> {
+  // The behavior does not depend on the order of the items, which can differ between releases.
+  const turn = work.item + callsFor(service, work.item).length;
+  const behavior = (!world.isCalm && service.behaviors[turn % service.behaviors.length]) || CALM;
+  const call: Call = {
+    ...work,
+    app,
+    service,
+    lost: work.signals.lostSignal ?? work.signals.signal,
+    startedAt: world.now,
+  };
+  world.cluster.note(
+    `${app.name} starts ${service.name}/${work.item} with token ${work.owner.token}: ${JSON.stringify(behavior)}`,
+  );
+  checkStart(world, call);
+  service.calls.push(call);
+  calls.push(call);
+  if (!behavior.untraced) return record(world, call, behavior);
+  // V8 follows a promise's own `resolve` function, but not a function that calls it.
+  return new Promise((resolve, reject) => void record(world, call, behavior).then((index) => resolve(index), reject));
+}
+
+async function record(world: World, call: Call, behavior: Behavior): Promise<number> {
+  const { app, service, lost } = call;
+  const onLost = (): void => {
+    call.lostAt = world.now;
+    checkLoss(world, call);
+  };
+  lost.addEventListener('abort', onLost);
+  try {
+    await act(world, call, behavior);
+    call.isSuccess = call.isFinished === true && !lost.aborted;
+    return service.calls.indexOf(call);
+  } catch (error) {
+    call.error = error;
+    if (error instanceof TypeError) world.report('type-error', service, error.stack);
+    throw error;
+  } finally {
+    call.endedAt = world.now;
+    lost.removeEventListener('abort', onLost);
+    const end = call.error ? codeOf(call.error) : call.isFinished ? 'finished' : 'unfinished';
+    world.cluster.note(
+      `${app.name} ends ${service.name}/${call.item}: ${end} (${app.client.state}${lost.aborted ? ', aborted' : ''})`,
+    );
+  }
+}
+
+async function act(world: World, call: Call, behavior: Behavior): Promise<void> {
+  const { app, service, signals } = call;
+  const { obeys, step, end } = behavior;
+  const pause = async (ms: number): Promise<void> => {
+    await app.process.sleep(ms);
+    checkOwnership(world, call);
+  };
+  const workFor = async (ms: number): Promise<void> => {
+    await pause(ms);
+    if (app.isTornDown) return;
+    if (obeys) signals[obeys]?.throwIfAborted();
+    if (step) await takeStep(world, call, step);
+  };
+
+  registerCloser(world, call, behavior);
+  await runNested(call, behavior.nest, async () => {
+    await workFor(1);
+    for (let ms = 0; ms < behavior.ms && !world.isCalm && !app.isTornDown; ms += STEP_MS) await workFor(STEP_MS);
+  });
+  if (end === 'throw') throw new OwnError();
+  while (end === 'hang' && !world.isCalm) await pause(STEP_MS);
+  if (app.isTornDown || (end === 'watch' && !(await isApproved(call)))) return;
+  const runsUntilStopped = uses(service, ['lead', 'partitions']) && !end && !behavior.close;
+  while (runsUntilStopped && !signals.stopSignal?.aborted) await workFor(STEP_MS);
+  checkOwnership(world, call);
+  call.isFinished = true;
+  if (end === 'commit') await call.commit?.(world.product.put('output', ''));
+  await closeAfterWork(world, call, behavior);
+}
+
+/** Returns false if the loop ends without an event, which an application would mistake for the approval. */
+async function isApproved({ app }: Call): Promise<boolean> {
+  for await (const _ of app.client.watch(APPROVAL_KEY)) return true;
+  return false;
+}

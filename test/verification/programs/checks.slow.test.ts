@@ -1,0 +1,184 @@
+/** Runs programs on clients with deliberate bugs, which the generator must report. */
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { describe, expect, it } from 'vitest';
+import { type Client, isLockLost, isQuorateError, put } from '../../../client/index.js';
+import { fenced } from '../../../client/integrations/fence/index.js';
+import { testCluster, type TestProcess } from '../../../testing/index.js';
+import { compare } from './baseline.js';
+import { drawPlan } from './draw.js';
+import { forRelease } from './options.js';
+import { type Behavior, CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan, type Recipe } from './plan.js';
+import type { Product } from './product.js';
+import { type Result, runPlan } from './run.js';
+import { shrink } from './shrink.js';
+
+type Bug = (client: Client, process: TestProcess) => unknown;
+type Callback = (argument: unknown) => Promise<unknown>;
+type Run = (callback: Callback, options: Options) => Promise<unknown>;
+
+const correct: Product = { version: '1.0.0', testCluster, fenced, isLockLost, isQuorateError, put, LeaseDefinition };
+
+function productWith(bug: Bug): Product {
+  return {
+    ...correct,
+    async testCluster(options) {
+      const cluster = await testCluster(options);
+      const spawn = cluster.spawn.bind(cluster);
+      cluster.spawn = (name, main) =>
+        spawn(name, (client, process) => {
+          bug(client, process);
+          return main(client, process);
+        });
+      return cluster;
+    },
+  };
+}
+
+function patch<Method>(target: object, name: string, wrap: (original: Method) => Method): object {
+  return Object.assign(target, { [name]: wrap(Reflect.get(target, name).bind(target)) });
+}
+
+/** Returns a bug that wraps `mutex.run`, `queue.process`, `cron` and `once`. */
+function inRecipes(wrap: (run: Run, process: TestProcess) => Run): Bug {
+  return (client, process) => {
+    for (const [factory, method] of [
+      ['mutex', 'run'],
+      ['queue', 'process'],
+    ] as const)
+      patch<(...args: unknown[]) => object>(
+        client,
+        factory,
+        (create) =>
+          (...args) =>
+            patch<Run>(create(...args), method, (run) => wrap(run, process)),
+      );
+    patch<(name: string, options: Options, callback: Callback) => Promise<unknown>>(
+      client,
+      'cron',
+      (cron) => (name, options, callback) => wrap((job, spec) => cron(name, spec, job), process)(callback, options),
+    );
+    patch<(key: string, ...args: Parameters<Run>) => Promise<unknown>>(
+      client,
+      'once',
+      (once) =>
+        (key, ...args) =>
+          wrap(once.bind(client, key), process)(...args),
+    );
+  };
+}
+
+const overrides = (changes: Record<string, unknown>): Bug =>
+  inRecipes((run) => (callback, options) => run(callback, { ...options, ...changes }));
+const around = (wrap: (call: () => Promise<unknown>) => Promise<unknown>): Bug =>
+  inRecipes((run) => (callback, options) => run((argument) => wrap(() => callback(argument)), options));
+const swallowsErrors = around((call) => call().catch(() => 0));
+const runsTwice = around((call) => call().then(call));
+const failsAfterWork = around((call) => call().then(() => Promise.reject(new Error('bug'))));
+const locksPrivately: Bug = (client, { name }) => patch<Client['mutex']>(client, 'mutex', (mutex) => () => mutex(name));
+const givesUp = inRecipes(
+  (run, { sleep }) =>
+    (...args) =>
+      Promise.race([run(...args), sleep(3_000).then(() => Promise.reject(new Error('bug')))]),
+);
+const closesLate: Bug = (client, { sleep }) =>
+  patch<Client['close']>(client, 'close', (close) => (options) => close(options).then(() => sleep(6_500)));
+
+const OUTAGE: Fault = { kind: 'down', at: 3_000, ms: 15_000, target: 0 };
+const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
+
+function planOf(recipe: Recipe, behavior: Partial<Behavior> = {}, options: Options = {}, ...faults: Fault[]): Plan {
+  return {
+    seed: 1,
+    members: 1,
+    processes: 2,
+    faults,
+    services: [{ name: 's0', recipe, options, behaviors: [{ ms: 4_000, ...behavior }] }],
+  };
+}
+
+const checksOf = ({ findings }: Result): string[] => findings.map(({ check }) => check.replace(/:.*/, ''));
+
+describe('the checks', () => {
+  it.each<[string[], Bug, Plan]>([
+    [['two-holders', 'signal-late', 'success-after-loss'], locksPrivately, planOf('mutex')],
+    [['job-vanishes'], swallowsErrors, planOf('queue', { end: 'throw' })],
+    [['false-success'], swallowsErrors, planOf('cron', { end: 'throw' })],
+    [['wrong-result'], swallowsErrors, planOf('once', { end: 'throw' })],
+    [['finished-work-repeats', 'too-many-runs'], runsTwice, planOf('cron')],
+    [['starts-unheld'], runsTwice, planOf('mutex', { end: 'commit' })],
+    [['beside-itself'], around((call) => Promise.all([call(), call()])), planOf('queue')],
+    [['healthy-job-dead'], failsAfterWork, planOf('queue', {}, { attempts: 1 })],
+    [['finished-run-unrecorded'], failsAfterWork, planOf('cron')],
+    [['unexpected-error', 'result-lost-in-grace'], failsAfterWork, planOf('mutex', {}, { outageGrace: LONG_GRACE_MS })],
+    [['service-ends'], givesUp, planOf('queue')],
+    [['waiter-fails'], givesUp, planOf('mutex')],
+    [
+      ['lost-in-grace'],
+      overrides({ outageGrace: undefined }),
+      planOf('mutex', { end: 'hang' }, { outageGrace: LONG_GRACE_MS }, OUTAGE),
+    ],
+    [['timeout-ignored'], overrides({ timeout: undefined }), planOf('mutex', {}, { timeout: 2_000 })],
+    [['starts-after-stop', 'pending-after-stop'], overrides({ signal: undefined }), planOf('queue', {}, {}, ABORT)],
+    [['resolves-unstopped'], inRecipes(() => async () => undefined), planOf('queue')],
+    [['no-progress', 'pending-after-close'], inRecipes(() => () => new Promise(() => undefined)), planOf('mutex')],
+    [['close-overruns'], closesLate, planOf('mutex')],
+    [
+      ['leftover-lease', 'stays-open'],
+      (client) => patch(client, 'close', () => async () => undefined),
+      planOf('registry'),
+    ],
+    [['timer-after-close'], ({ clock }) => clock.setTimer(() => undefined, 600_000), planOf('mutex')],
+  ])('report %j only for a faulty client', async (checks, bug, plan) => {
+    expect(checksOf(await runPlan(correct, plan))).toEqual([]);
+    expect(checksOf(await runPlan(productWith(bug), plan))).toEqual(expect.arrayContaining(checks));
+  });
+});
+
+describe('a comparison with a baseline', () => {
+  it.each<[string, Bug, Plan]>([
+    ['job-vanishes', swallowsErrors, planOf('queue', { end: 'throw' })],
+    ['worse-rejection', overrides({ timeout: 1_000 }), planOf('mutex', {}, { timeout: 15_000 })],
+    ['worse-dead-letters', failsAfterWork, planOf('queue', {}, { attempts: 1 })],
+    ['worse-repeated-work', runsTwice, planOf('queue')],
+    ['worse-lost-runs', overrides({ rule: '17 * * * * *' }), planOf('cron', {}, {}, ABORT)],
+    [
+      'worse-takeover-ms',
+      overrides({ ttl: 30_000 }),
+      { ...planOf('mutex', {}, {}, { ...ABORT, kind: 'kill' }), processes: 1 },
+    ],
+  ])('reports %s unless the baseline has the bug too', async (check, bug, plan) => {
+    expect(checksOf(await compare(productWith(bug), correct, plan))).toContain(check);
+    expect(checksOf(await compare(productWith(bug), productWith(bug), plan))).toEqual([]);
+  });
+
+  it('omits what the baseline lacks', () => {
+    const plan = planOf('campaign', { step: 'whenHeld' }, { ttl: 3_000, outageGrace: 10_000 });
+    expect(forRelease(plan, '0.6.0')).toEqual(planOf('acquire', { step: 'get' }, { ttl: 3_000 }));
+    expect(forRelease(plan, '0.10.0')).toEqual(plan);
+  });
+});
+
+describe('a plan', () => {
+  it('replays from its JSON with the same timeline', async () => {
+    const replayed = await runPlan(correct, JSON.parse(JSON.stringify(drawPlan(2))));
+    expect(replayed.timeline).toEqual((await runPlan(correct, drawPlan(2))).timeline);
+  });
+
+  it('shrinks to the parts that a finding needs', async () => {
+    const plan = planOf('queue', { end: 'throw', nest: 'once' }, { ttl: 5_000 }, ABORT);
+    const small = await shrink(plan, { check: 'job-vanishes', service: 's0', detail: '' }, (one) =>
+      runPlan(productWith(swallowsErrors), one),
+    );
+    expect(small).toEqual({ ...planOf('queue', { end: 'throw' }), processes: 1 });
+  });
+
+  it.each(CLOSERS)('closes the client and starts a successor: %s', async (close) => {
+    const { timeline } = await runPlan(correct, planOf('mutex', { ms: 16_000, close }, {}, OUTAGE));
+    expect(timeline.join('\n')).toMatch(/p(\d)\.0 closes[^]*p\1\.1 closes/);
+  });
+
+  it.each([false, true])('hides an awaited close from the client only if untraced: %s', async (untraced) => {
+    const { timeline } = await runPlan(correct, planOf('queue', { close: 'awaited', untraced }));
+    expect(/close resolves[^]*the faults have ended/.test(timeline.join('\n'))).toBe(!untraced);
+  });
+});

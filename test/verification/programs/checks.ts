@@ -1,0 +1,83 @@
+/** The rules of the recipe contract that are checked while a program runs. */
+import * as allowed from './exceptions.js';
+import { HANDLES, LOCK_RUNS, RECORDED, uses, WORKERS } from './plan.js';
+import { type App, type Call, callsFor, codeOf, isHeld, resourceOf, type ServiceRun, type World } from './world.js';
+
+/** The time that a call may take after its `timeout`. `close` documents one second. */
+export const TIMEOUT_SLACK_MS = 1_100;
+
+/** One call of a recipe. */
+export interface Invocation {
+  readonly app: App;
+  readonly service: ServiceRun;
+  readonly calledAt: number;
+  readonly calls: Call[];
+}
+
+/** Checks a callback that is not in the record yet. */
+export function checkStart(world: World, call: Call): void {
+  const { plan, now } = world;
+  const { app, service, item } = call;
+  const report = (check: string): void => world.report(check, service, `item ${item} in ${app.name}`);
+  if (!isHeld(call)) report('starts-unheld');
+  if ((app.stoppedAt ?? now) < now && !uses(service, HANDLES)) report('starts-after-stop');
+  if (!uses(service, RECORDED)) return;
+  const earlier = callsFor(service, item);
+  if (earlier.some((one) => one.isSuccess && !allowed.mayRepeat(plan, one, call))) report('finished-work-repeats');
+  const running = earlier.filter((one) => one.app === app && one.endedAt === undefined);
+  if (running.some((one) => !allowed.mayRunBeside(plan, one, now))) report('beside-itself');
+  if (service.recipe === 'cron' && earlier.length > (service.options.retries ?? 0)) report('too-many-runs');
+}
+
+export function checkOwnership(world: World, call: Call): void {
+  const { service } = call;
+  const isOwner = isHeld(call);
+  if (isOwner) call.heldAt = world.now;
+  if (allowed.mayBeEvicted(world.plan)) return;
+  const resource = resourceOf(call);
+  call.wasOvertaken ||= service.calls.some((one) => one.owner.token > call.owner.token && resourceOf(one) === resource);
+  if (!call.wasOvertaken) return;
+  if (isOwner) world.report('two-holders', service, resource);
+  if (!call.lost.aborted && !allowed.maySignalLate(call)) world.report('signal-late', service, resource);
+}
+
+/** Checks the abort of a running callback's signal. */
+export function checkLoss(world: World, call: Call): void {
+  const { app, service, lost } = call;
+  const isGivenUp = app.stoppedAt !== undefined || call.isFinished || allowed.hasTimedOut(call, world.now);
+  if (!isGivenUp && !allowed.mayLoseLease(world.plan, service) && world.product.isLockLost(lost.reason))
+    world.report('lost-in-grace', service, String(lost.reason));
+}
+
+export function checkResolution(world: World, { app, service, calls }: Invocation): void {
+  if (uses(service, LOCK_RUNS) && calls.at(-1)?.wasOvertaken) world.report('success-after-loss', service);
+  if (uses(service, WORKERS) && app.stoppedAt === undefined) world.report('resolves-unstopped', service);
+}
+
+/** Checks that all callers of `once` get the result of the same successful callback. */
+export function checkOnceResult(world: World, service: ServiceRun, key: number, result: number): void {
+  if (!service.calls[result]?.isSuccess || (service.results.get(key) ?? result) !== result)
+    world.report('wrong-result', service, `key ${key}`);
+}
+
+export function checkRejection(world: World, { app, service, calls }: Invocation, error: unknown): void {
+  const { isQuorateError } = world.product;
+  const code = codeOf(error);
+  const report = (check: string): void => world.report(`${check}:${code}`, service, String(error));
+  const last = calls.at(-1);
+  if (isQuorateError(error) ? code === 'INVALID_ARGUMENT' : !['OwnError', 'AbortError'].includes(code))
+    report('unexpected-error');
+  if (last && isQuorateError(error) && error.outcome === 'notApplied' && !uses(service, HANDLES))
+    report('not-applied-after-start');
+  if (app.stoppedAt !== undefined || allowed.isCallbackFailure(error) || allowed.isOwnTimeout(service, error)) return;
+  if (last === undefined) report('waiter-fails');
+  else if (uses(service, [...WORKERS, 'lead'])) {
+    if (!allowed.mayLeaveElection(service, error) && !allowed.isFailureOfWork(last, world.now)) report('service-ends');
+  } else if (last.isSuccess && !allowed.mayLoseLease(world.plan, service)) report('result-lost-in-grace');
+}
+
+export function checkWait(world: World, { app, service, calledAt, calls }: Invocation): void {
+  const waitedMs = (calls[0]?.startedAt ?? world.now) - calledAt;
+  if (waitedMs > (service.options.timeout ?? Infinity) + TIMEOUT_SLACK_MS && !allowed.mayBeLate(app))
+    world.report('timeout-ignored', service, `${waitedMs} ms`);
+}

@@ -1,0 +1,46 @@
+/** The ways in which a callback closes its own client. */
+import { AsyncResource } from 'node:async_hooks';
+import type { Behavior } from './plan.js';
+import type { App, Call, World } from './world.js';
+
+/** Each `close` starts a successor, which would close again without this limit. */
+const APPS_MAX = 5;
+const TIMEOUT_MS = 5_000;
+const HANDLER_DELAY_MS = 1_500;
+
+/** Registers a timer or handler that awaits `close`, and then tears the application down. */
+export function registerCloser(world: World, { app, signals }: Call, { close }: Behavior): void {
+  const shutDown = async (): Promise<void> => {
+    if (!mayClose(world, app)) return;
+    await app.close(TIMEOUT_MS);
+    app.isTornDown = true;
+  };
+  const handler = (): void => void shutDown();
+  if (close === 'abortHandler') signals.signal.addEventListener('abort', handler);
+  if (close === 'errorHandler')
+    app.process
+      .sleep(HANDLER_DELAY_MS)
+      .then(() => Promise.reject(new Error('a background task has failed')))
+      .catch(handler);
+  if (close === 'signalHandler') {
+    // The SDK can observe the registration. The timer below stands for the signal.
+    process.once('SIGUSR2', handler);
+    world.cleanups.push(() => process.off('SIGUSR2', handler));
+  }
+  // Node.js runs timers and signal handlers in the async context of their registration.
+  if (close === 'timer' || close === 'signalHandler')
+    app.process.clock.setTimer(AsyncResource.bind(handler), HANDLER_DELAY_MS);
+}
+
+export async function closeAfterWork(world: World, { app }: Call, { close }: Behavior): Promise<void> {
+  if (!mayClose(world, app)) return;
+  if (close === 'awaited') await app.close(TIMEOUT_MS);
+  if (close === 'unawaited') {
+    void app.close(TIMEOUT_MS);
+    await app.process.sleep(500);
+  }
+}
+
+function mayClose(world: World, app: App): boolean {
+  return app.stoppedAt === undefined && !world.isCalm && world.apps.length < APPS_MAX;
+}

@@ -1,0 +1,104 @@
+/** Draws the plan of a seed. */
+import type { Random } from '../../../server/lib/random.js';
+import { chance, pick, streamOf } from '../../../testing/virtual/draws.js';
+import { OPTIONS } from './options.js';
+import {
+  type Behavior,
+  CLOSERS,
+  DISRUPTIONS,
+  type Fault,
+  type FaultKind,
+  HANDLES,
+  LOCK_RUNS,
+  NESTS,
+  OUTAGES,
+  type Plan,
+  type Recipe,
+  RECORDED,
+  type Service,
+  STEPS,
+  STOPS,
+  uses,
+} from './plan.js';
+
+/** Services share a cluster, whose start and heartbeats would otherwise be most of the cost. */
+const SERVICES = 8;
+const FAULTS_MAX = 4;
+
+export function drawPlan(seed: number): Plan {
+  const random = streamOf(seed, 'program');
+  // A `close` stops all services of its process, so at most one service calls it.
+  const hasCloser = chance(random, 0.3);
+  return {
+    seed,
+    members: chance(random, 0.08) ? 3 : 1,
+    processes: pick(random, [1, 2, 2, 2, 3]),
+    services: Array.from({ length: SERVICES }, (_, index) => drawService(seed, `s${index}`, hasCloser && index === 0)),
+    faults: chance(random, 0.7) ? drawOverlappingFaults(random) : drawScatteredFaults(random),
+  };
+}
+
+function drawService(seed: number, name: string, isCloser: boolean): Service {
+  const random = streamOf(seed, name);
+  const recipe = pick(
+    random,
+    pick<readonly Recipe[]>(random, [
+      [...LOCK_RUNS, ...HANDLES],
+      ['lead', 'lead', 'lead', 'partitions', 'partitions', 'registry'],
+      RECORDED,
+      [...RECORDED, 'queue'],
+    ]),
+  );
+  const options: Record<string, unknown> = {};
+  for (const option of OPTIONS.filter(({ recipes }) => recipes.includes(recipe))) {
+    const value = sometimes(streamOf(seed, `${name} ${option.name}`), option.probability, option.values);
+    if (value !== undefined) options[option.name] = value;
+  }
+  const drawBehavior = (): Behavior => ({
+    ms: pick(random, [0, 4_000, 4_000, 12_000, 12_000, 24_000]),
+    obeys: sometimes(random, isCloser ? 0.3 : 0.75, ['stopSignal', 'stopSignal', 'signal']),
+    step: sometimes(random, 0.7, [...STEPS, 'fenced']),
+    nest: sometimes(random, 0.25, NESTS),
+    end: sometimes(random, 0.4, ['throw', 'hang', 'commit', 'commit', uses({ recipe }, RECORDED) ? 'watch' : 'throw']),
+    close: isCloser ? pick(random, CLOSERS) : undefined,
+    untraced: sometimes(random, 0.3, [true]),
+  });
+  return { name, recipe, options, behaviors: Array.from({ length: 1 + random.below(2) }, drawBehavior) };
+}
+
+/** Returns a long fault that hits the first callbacks, and a second fault during it or just after it. */
+function drawOverlappingFaults(random: Random): Fault[] {
+  const long = drawFault(
+    random,
+    ['down', 'path', 'path', 'isolate', 'isolate', 'pause'],
+    2_500 + random.below(5_000),
+    6_000 + random.below(36_000),
+  );
+  const at = long.at + random.below(long.ms + 2_000);
+  return [long, drawFault(random, [...STOPS, 'abort', 'close', 'steal', 'dropReply', 'down'], at, 3_000)];
+}
+
+function drawScatteredFaults(random: Random): Fault[] {
+  const kinds = pick<readonly FaultKind[]>(random, [
+    OUTAGES,
+    [...OUTAGES, ...STOPS],
+    [...OUTAGES, ...STOPS, ...DISRUPTIONS],
+    DISRUPTIONS,
+  ]);
+  let at = 0;
+  return Array.from({ length: 1 + random.below(FAULTS_MAX) }, () => {
+    at += random.below(pick(random, [50, 5_000, 15_000, 15_000]));
+    const kind = pick(random, kinds);
+    const ms = kind === 'down' && chance(random, 0.05) ? 320_000 : pick(random, [1_500, 6_000, 10_000, 24_000]);
+    return drawFault(random, [kind], at, ms + random.below(ms / 2));
+  });
+}
+
+function drawFault(random: Random, kinds: readonly FaultKind[], at: number, ms: number): Fault {
+  const kind = pick(random, kinds);
+  return { kind, at, ms: kind === 'close' ? pick(random, [0, 5_000, 5_000, 30_000]) : ms, target: random.below(12) };
+}
+
+function sometimes<const Value>(random: Random, probability: number, values: readonly Value[]): Value | undefined {
+  return chance(random, probability) ? pick(random, values) : undefined;
+}

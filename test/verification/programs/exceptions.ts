@@ -1,0 +1,93 @@
+/**
+ * The cases in which a check does not apply. Each quotes its section of docs/concepts/recipe-contract.md, and a test
+ * compares the quotes with that page. A quote that is marked as proposed is not on the page yet.
+ */
+import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
+import { type App, type Call, codeOf, OwnError } from './world.js';
+
+/** Proposed, Stopping a callback: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
+export function mayBeEvicted(plan: Plan): boolean {
+  return hasFault(plan, 'steal', 'revoke');
+}
+
+/** Proposed, Work during an outage: "A process that alone is cut off or paused loses its work after the TTL, also with `outageGrace`." */
+export function mayLoseOwnership(plan: Plan): boolean {
+  return mayBeEvicted(plan) || hasFault(plan, 'isolate', 'pause');
+}
+
+/** Proposed, Timeouts during an outage: "In a paused process, timeouts and signals are late by the length of the pause." */
+export function mayBeLate(app: App): boolean {
+  return app.wasPaused === true;
+}
+
+/** Contract, Work during an outage: "Signals abort when the TTL has passed, unless you set `outageGrace`." */
+export function maySignalLate({ app, service }: Call): boolean {
+  return service.options.outageGrace !== undefined || mayBeLate(app);
+}
+
+/** Proposed, Work during an outage: "With the option, they abort when the grace period has passed too." */
+export function mayLoseLease(plan: Plan, { options }: Service): boolean {
+  return options.outageGrace !== LONG_GRACE_MS || mayLoseOwnership(plan);
+}
+
+/** Proposed, Work during an outage: "A client that closes or exits before it reconnects records nothing." */
+export function mayStayUnrecorded(plan: Plan, { app }: Call): boolean {
+  return (
+    mayLoseOwnership(plan) ||
+    (app.state !== 'open' && hasFault(plan, 'down', 'quorum', 'path', 'leaderKill', 'dropReply', 'kill'))
+  );
+}
+
+/**
+ * Contract, Work during an outage: "the client records that when it reconnects, unless another process has taken the work"
+ * Contract, Work during an outage: "The finished batch is delivered again"
+ */
+export function mayRepeat(plan: Plan, earlier: Call, next: Call): boolean {
+  // Leases expire in an outage only if the members keep running.
+  const isTaken = earlier.app !== next.app && hasFault(plan, 'path');
+  return isTaken || next.service.recipe === 'feed' || mayStayUnrecorded(plan, earlier);
+}
+
+/** Proposed, Stopping a callback: "A job that outlasts its `jobTimeout` has failed, and its retry does not wait for it." */
+export function hasTimedOut({ service, startedAt, endedAt }: Call, now: number): boolean {
+  // The consumer starts the timer shortly before the callback.
+  return (endedAt ?? now) - startedAt >= (service.options.jobTimeout ?? Infinity) - 1;
+}
+
+/** Contract, Work during an outage: "If a callback outlives its lease in an outage, the client waits up to 30 s for it" */
+export function mayRunBeside(plan: Plan, earlier: Call, now: number): boolean {
+  return now - (earlier.lostAt ?? now) >= 30_000 || mayLoseOwnership(plan) || hasTimedOut(earlier, now);
+}
+
+/** Contract, Timeouts during an outage: "The call then rejects with `DEADLINE_EXCEEDED` or `CANCELED`." */
+export function isOwnTimeout({ options }: Service, error: unknown): boolean {
+  return options.timeout !== undefined && codeOf(error) === 'DEADLINE_EXCEEDED';
+}
+
+/**
+ * Contract, Stopping a callback: "and `lead` with `TERM_OVERRUN`"
+ * Proposed, Outcome of an error: "A lock's `run`, `once`, `lead` and `consume` reject with an error of the callback's own."
+ */
+export function isCallbackFailure(error: unknown): boolean {
+  return error instanceof OwnError || codeOf(error) === 'TERM_OVERRUN';
+}
+
+/** Proposed, Work during an outage: "Without `outageGrace`, `lead` rejects if a call times out in its callback before the term is lost." */
+export function mayLeaveElection({ recipe, options }: Service, error: unknown): boolean {
+  return (
+    recipe === 'lead' &&
+    options.outageGrace === undefined &&
+    ['DEADLINE_EXCEEDED', 'UNAVAILABLE'].includes(codeOf(error))
+  );
+}
+
+/** Proposed, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work." */
+export function isFailureOfWork(call: Call, now: number): boolean {
+  const isPauseTimeout = mayBeLate(call.app) && codeOf(call.error) === 'DEADLINE_EXCEEDED';
+  return isCallbackFailure(call.error) || isPauseTimeout || hasTimedOut(call, now);
+}
+
+/** Contract, Giving up a lease: "The client retries the revocation until `client.close()`." */
+export function mayLeaveLease(app: App): boolean {
+  return app.state !== 'open';
+}

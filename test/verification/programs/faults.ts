@@ -1,0 +1,111 @@
+/** Applies the faults of a plan. */
+import type { TestMember } from '../../../testing/index.js';
+import { retire } from './app.js';
+import { queueOf } from './inputs.js';
+import type { Fault } from './plan.js';
+import type { App, World } from './world.js';
+
+type Repair = (() => void) | void;
+
+const ignore = (): void => undefined;
+
+/** Advances the time until the last fault has ended. */
+export async function applyFaults(world: World): Promise<void> {
+  const agenda = world.plan.faults.flatMap((fault) => {
+    let repair: Repair;
+    const at = world.now + fault.at;
+    return [
+      { at, action: () => void (repair = inject(world, fault)) },
+      { at: at + fault.ms, action: () => repair?.() },
+    ];
+  });
+  for (const { at, action } of agenda.sort((a, b) => a.at - b.at)) {
+    await world.cluster.advance(Math.max(0, at - world.now));
+    action();
+  }
+}
+
+export async function leasesOf({ operator, product }: World) {
+  return (await operator.admin.rpc.read(product.LeaseDefinition, 'leaseLeases', {})).response.leases;
+}
+
+function inject(world: World, fault: Fault): Repair {
+  const { cluster, plan } = world;
+  switch (fault.kind) {
+    case 'down':
+      return crash(world, cluster.members);
+    case 'quorum':
+      return crash(world, cluster.members.slice(0, 2));
+    case 'path':
+      return cluster.partition(cluster.members);
+    case 'leaderKill':
+      return crash(world, leaders(world));
+    case 'steal':
+      return steal(world);
+    case 'revoke':
+      return void revoke(world, fault.target).catch(ignore);
+    default: {
+      const app = world.apps.findLast(({ slot }) => slot === fault.target % plan.processes);
+      return app && app.state !== 'killed' ? injectInto(world, app, fault) : undefined;
+    }
+  }
+}
+
+function injectInto(world: World, app: App, { kind, ms }: Fault): Repair {
+  const { cluster } = world;
+  // A paused process handles a stop when it resumes, unless it is killed first.
+  const inside = (action: () => void): void => void app.process.run(action).catch(ignore);
+  switch (kind) {
+    case 'isolate':
+      return cluster.isolate(app.name);
+    case 'dropReply':
+      return cluster.dropNextReply(app.name);
+    case 'pause':
+      app.wasPaused = true;
+      cluster.pause(app.name);
+      return () => cluster.resume(app.name);
+    case 'close':
+      return inside(() => void (app.state === 'open' && app.close(ms)));
+    case 'abort':
+      return inside(() => {
+        cluster.note(`${app.name} aborts its signal`);
+        retire(world, app);
+        app.stop.abort();
+      });
+    default:
+      app.state = 'killed';
+      cluster.kill(app.name);
+      return retire(world, app);
+  }
+}
+
+function crash({ cluster }: World, members: readonly TestMember[]): Repair {
+  for (const member of members) cluster.kill(member);
+  return () => members.forEach((member) => cluster.restart(member));
+}
+
+function leaders({ cluster }: World): readonly TestMember[] {
+  try {
+    return [cluster.leader];
+  } catch {
+    return [];
+  }
+}
+
+function steal({ cluster, operator, services }: World): void {
+  cluster.note('the operator takes locks and jobs away');
+  for (const service of services) {
+    if (service.recipe === 'queue')
+      queueOf(operator, service)
+        .release(String(service.calls.at(-1)?.item ?? 0))
+        .catch(ignore);
+    else operator.locks.request(service.name, { steal: true, timeout: 2_000 }, ignore).catch(ignore);
+  }
+}
+
+async function revoke(world: World, target: number): Promise<void> {
+  const leases = await leasesOf(world);
+  const lease = leases[target % leases.length];
+  world.cluster.note('the operator revokes a lease');
+  if (lease) await world.operator.admin.rpc.write(world.product.LeaseDefinition, 'leaseRevoke', lease);
+}

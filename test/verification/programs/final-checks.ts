@@ -1,0 +1,102 @@
+/** The checks after the faults: every service recovers, the cluster's records are true, and `close` leaves nothing. */
+import * as allowed from './exceptions.js';
+import { leasesOf } from './faults.js';
+import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
+import { cronItem, PARTITIONS } from './recipes.js';
+import { callsFor, codeOf, isHeld, type ServiceRun, type World } from './world.js';
+
+const POLL_MS = 2_000;
+const RECOVERY_MS_MAX = 120_000;
+const CLOSE_TIMEOUT_MS = 5_000;
+
+export async function checkRecovery(world: World): Promise<void> {
+  const { cluster, operator } = world;
+  await cluster.advanceUntil(produce(world));
+  const stuck = new Set(world.services);
+  const stopping = (): ServiceRun[] =>
+    world.apps.flatMap((app) => (app.stoppedAt === undefined || app.state === 'killed' ? [] : [...app.pending]));
+  await pollUntil(world, async () => {
+    await cluster.advanceUntil(operator.kv.put(APPROVAL_KEY, ''));
+    for (const service of stuck) if (await cluster.advanceUntil(hasRecovered(world, service))) stuck.delete(service);
+    return stuck.size === 0 && stopping().length === 0;
+  });
+  for (const service of stopping()) world.report('pending-after-stop', service);
+  for (const service of world.services) {
+    if (stuck.has(service)) world.report('no-progress', service);
+    else if (service.recipe === 'queue') await cluster.advanceUntil(checkJobs(world, service));
+    else if (service.recipe === 'cron') await cluster.advanceUntil(checkHistory(world, service));
+  }
+}
+
+export async function checkShutdown(world: World): Promise<void> {
+  const mayLeaveLease = world.apps.some(allowed.mayLeaveLease);
+  const living = world.apps.filter(({ state }) => state !== 'killed');
+  for (const app of living) if (app.state === 'open') void app.process.run(() => void app.close(CLOSE_TIMEOUT_MS));
+  await world.cluster.advance(CLOSE_TIMEOUT_MS + POLL_MS);
+  const hasNoLease = async (): Promise<boolean> => (await world.cluster.advanceUntil(leasesOf(world))).length === 0;
+  if (mayLeaveLease) await pollUntil(world, hasNoLease);
+  if (!(await hasNoLease())) world.report('leftover-lease');
+  for (const app of living) for (const service of app.pending) world.report('pending-after-close', service, app.name);
+  const isClosed = (): boolean => living.every(({ client }) => client.state === 'closed');
+  await pollUntil(world, isClosed);
+  if (!isClosed()) world.report('stays-open');
+}
+
+async function pollUntil(world: World, isDone: () => boolean | Promise<boolean>): Promise<void> {
+  const deadline = world.now + RECOVERY_MS_MAX;
+  while (!(await isDone()) && world.now < deadline) await world.cluster.advance(POLL_MS);
+}
+
+async function hasRecovered(world: World, service: ServiceRun): Promise<boolean> {
+  const running = world.apps.filter(({ stoppedAt }) => stoppedAt === undefined);
+  switch (service.recipe) {
+    case 'registry': {
+      const { ready } = await world.operator.registry(service.name).instances();
+      return ready.length === running.length && running.every(({ name }) => ready.some(({ id }) => id === name));
+    }
+    case 'feed': {
+      const keys = new Set(service.calls.flatMap((call) => (call.isFinished && call.keys) || []));
+      return Array.from({ length: world.inputs }, (_, input) => INPUT_PREFIX + input).every((key) => keys.has(key));
+    }
+    case 'queue': {
+      const { ready, delayed, active } = await queueOf(world.operator, service).stats();
+      return ready + delayed + active === 0;
+    }
+    case 'partitions': {
+      const owners = service.calls.filter((call) => running.includes(call.app) && isHeld(call));
+      return new Set(owners.map(({ item }) => item)).size === PARTITIONS;
+    }
+    case 'lead':
+      return service.calls.some(({ heldAt = 0 }) => heldAt > world.calmAt);
+    default:
+      return service.calls.some(({ startedAt }) => startedAt > world.calmAt);
+  }
+}
+
+async function checkJobs(world: World, service: ServiceRun): Promise<void> {
+  for await (const { id, error } of queueOf(world.operator, service).deadLetters()) {
+    service.deadLetters.add(Number(id));
+    const calls = callsFor(service, Number(id));
+    if (!calls.some((call) => allowed.isFailureOfWork(call, world.now)))
+      world.report(`healthy-job-dead:${codeOf(calls.at(-1)?.error)}`, service, `job ${id}: ${error}`);
+  }
+  for (let job = 0; job < world.inputs; job += 1)
+    if (!service.deadLetters.has(job) && !callsFor(service, job).some(({ isFinished }) => isFinished))
+      world.report('job-vanishes', service, `job ${job}`);
+}
+
+async function checkHistory(world: World, service: ServiceRun): Promise<void> {
+  for (const { scheduledAt, state } of await world.operator.schedules.history(service.name)) {
+    const calls = callsFor(service, cronItem(scheduledAt));
+    const last = calls.at(-1);
+    const detail = `${scheduledAt.toISOString()} is ${state}`;
+    if (state === 'succeeded') {
+      if (!calls.some(({ isSuccess }) => isSuccess)) world.report('false-success', service, detail);
+    } else if (
+      last?.isSuccess &&
+      (last.endedAt ?? Infinity) < world.calmAt &&
+      !allowed.mayStayUnrecorded(world.plan, last)
+    )
+      world.report('finished-run-unrecorded', service, detail);
+  }
+}

@@ -1,0 +1,25 @@
+/** The jobs and keys that queues and feeds consume. */
+import type { Client, Queue, StandardSchema } from '../../../client/index.js';
+import type { Service } from './plan.js';
+import type { World } from './world.js';
+
+export const INPUT_PREFIX = 'input/';
+/** Callbacks that end with `watch` wait for a write to this key. */
+export const APPROVAL_KEY = 'approval';
+
+const ANY_VALUE: StandardSchema<unknown> = {
+  '~standard': { version: 1, vendor: 'programs', validate: (value) => ({ value }) },
+};
+
+export function queueOf(client: Client, { name }: Service): Queue<unknown> {
+  return client.queue(name, { value: ANY_VALUE });
+}
+
+/** Adds one job to each queue, and one key for the feeds. */
+export async function produce(world: World): Promise<void> {
+  const id = String(world.inputs++);
+  const timeout = 60_000;
+  await world.operator.kv.put(INPUT_PREFIX + id, id, { timeout });
+  for (const service of world.services)
+    if (service.recipe === 'queue') await queueOf(world.operator, service).add(id, { id, timeout });
+}

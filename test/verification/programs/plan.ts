@@ -1,0 +1,83 @@
+/** A generated program as plain JSON. All times are virtual milliseconds. */
+
+export const LOCK_RUNS = ['request', 'mutex', 'cached', 'multi', 'rw', 'semaphore'] as const;
+/** These calls return a lock, so the program runs the callback itself. */
+export const HANDLES = ['acquire', 'campaign'] as const;
+export const WORKERS = ['queue', 'feed', 'partitions'] as const;
+export const RECORDED = ['queue', 'feed', 'once', 'cron'] as const;
+export const WITH_CALLBACK = [...LOCK_RUNS, ...WORKERS, 'lead', 'once', 'cron'] as const;
+export const RECIPES = [...WITH_CALLBACK, ...HANDLES, 'registry'] as const;
+export type Recipe = (typeof RECIPES)[number];
+
+export const STEPS = ['assertHeld', 'whenHeld', 'get', 'leader', 'require', 'transact', 'fenced'] as const;
+export const NESTS = ['request', 'once', 'acquire', 'cleanup'] as const;
+export const CLOSERS = ['awaited', 'unawaited', 'timer', 'signalHandler', 'errorHandler', 'abortHandler'] as const;
+
+/** An `outageGrace` that outlasts the faults of every plan. */
+export const LONG_GRACE_MS = 900_000;
+
+export interface Behavior {
+  /** The duration of the work. */
+  readonly ms: number;
+  /** The signal whose reason the work throws. */
+  readonly obeys?: 'signal' | 'stopSignal' | undefined;
+  /** The call that the work repeats. */
+  readonly step?: (typeof STEPS)[number] | undefined;
+  /** The recipe or `finally` block around the work. */
+  readonly nest?: (typeof NESTS)[number] | undefined;
+  /** The action after the work. `hang` and `watch` last until the faults have ended. */
+  readonly end?: 'throw' | 'hang' | 'watch' | 'commit' | undefined;
+  /** The place from which the callback closes its client. */
+  readonly close?: (typeof CLOSERS)[number] | undefined;
+  /** Runs the callback behind a wrapper that ends the async stack trace. */
+  readonly untraced?: boolean | undefined;
+}
+
+export interface Options {
+  readonly ttl?: number;
+  readonly outageGrace?: number;
+  readonly timeout?: number;
+  readonly jobTimeout?: number;
+  readonly retries?: number;
+  readonly [name: string]: unknown;
+}
+
+/** A recipe that every process calls in a loop. */
+export interface Service {
+  readonly name: string;
+  readonly recipe: Recipe;
+  readonly options: Options;
+  /** The callbacks use these in turn. */
+  readonly behaviors: readonly Behavior[];
+}
+
+export const OUTAGES = ['down', 'quorum', 'path'] as const;
+export const STOPS = ['abort', 'close', 'kill'] as const;
+export const DISRUPTIONS = ['isolate', 'pause', 'steal', 'revoke', 'leaderKill', 'dropReply'] as const;
+export type FaultKind = (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS)[number];
+
+export interface Fault {
+  readonly kind: FaultKind;
+  readonly at: number;
+  /** The duration of the fault, or the `timeout` of `close`. */
+  readonly ms: number;
+  /** Selects the process or lease, modulo their number. */
+  readonly target: number;
+}
+
+export interface Plan {
+  /** Seeds the cluster's network delays and the clients' jitter. */
+  readonly seed: number;
+  readonly members: number;
+  readonly processes: number;
+  readonly services: readonly Service[];
+  readonly faults: readonly Fault[];
+}
+
+export function uses(service: Pick<Service, 'recipe'>, recipes: readonly Recipe[]): boolean {
+  return recipes.includes(service.recipe);
+}
+
+export function hasFault(plan: Plan, ...kinds: readonly FaultKind[]): boolean {
+  return plan.faults.some(({ kind }) => kinds.includes(kind));
+}

@@ -1,0 +1,26 @@
+/** Loads the code under test from a built checkout. The generator imports only types from the SDK. */
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import type { isLockLost, isQuorateError, put } from '../../../client/index.js';
+import type { fenced } from '../../../client/integrations/fence/index.js';
+import type { testCluster } from '../../../testing/index.js';
+
+export interface Product {
+  readonly version: string;
+  readonly testCluster: typeof testCluster;
+  readonly fenced: typeof fenced;
+  readonly isLockLost: typeof isLockLost;
+  readonly isQuorateError: typeof isQuorateError;
+  readonly put: typeof put;
+  readonly LeaseDefinition: typeof LeaseDefinition;
+}
+
+const MODULES = ['client/index.js', 'client/fence/index.js', 'testing/index.js', 'proto/etcd/lease.js'];
+
+export async function loadProduct(checkout: string): Promise<Product> {
+  const { version } = JSON.parse(readFileSync(resolve(checkout, 'package.json'), 'utf8'));
+  const modules = await Promise.all(MODULES.map((path) => import(pathToFileURL(resolve(checkout, 'dist', path)).href)));
+  return modules.reduce((product, exports) => Object.assign(product, exports), { version });
+}

@@ -1,0 +1,38 @@
+import { execFile } from 'node:child_process';
+import { expect, it } from 'vitest';
+import { programsStep } from '../nightly/steps.js';
+
+/** These take about a minute. */
+const SEEDS = 60;
+
+/** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
+function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
+  const args = ['--import', 'tsx', 'test/verification/programs/main.ts', ...flags];
+  return new Promise((resolve) => {
+    execFile(process.execPath, args, (error, stdout, stderr) =>
+      resolve({ code: error ? error.code : 0, output: stdout + stderr }),
+    );
+  });
+}
+
+it('the programs of the fixed seeds follow the recipe contract', async () => {
+  expect(await programs('--seeds', String(SEEDS))).toEqual({
+    code: 0,
+    output: expect.stringContaining(`${SEEDS} seeds, 0 failed`),
+  });
+});
+
+it('the command fails with a finding that the nightly search can read', async () => {
+  const services = [{ name: 's0', recipe: 'mutex', options: { ttl: -1 }, behaviors: [] }];
+  const { code, output } = await programs(
+    '--plan',
+    JSON.stringify({ seed: 7, members: 1, processes: 1, services, faults: [] }),
+  );
+  const { findings, summary } = programsStep(7, 1).read(output, '');
+  expect(code).toBe(1);
+  expect(summary).toContain('1 seeds, 1 failed');
+  expect(findings[0]).toEqual({
+    what: expect.stringContaining('unexpected-error:INVALID_ARGUMENT in mutex s0'),
+    repeat: 'npm run programs -- --first 7 --seeds 1 --shrink',
+  });
+});

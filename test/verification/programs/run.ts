@@ -1,0 +1,62 @@
+/** Runs a plan on a test cluster. */
+import { setImmediate } from 'node:timers/promises';
+import { startApp } from './app.js';
+import { applyFaults } from './faults.js';
+import { checkRecovery, checkShutdown } from './final-checks.js';
+import { type Harm, harmsOf } from './harms.js';
+import { produce } from './inputs.js';
+import type { Plan } from './plan.js';
+import type { Product } from './product.js';
+import { STARTS_AT } from './recipes.js';
+import { codeOf, type Finding, World } from './world.js';
+
+const FIRST_INPUTS = 6;
+/** Callbacks keep their behaviors for this long after the last fault, while the clients reconnect. */
+const AFTERMATH_MS = 8_000;
+
+export interface Result {
+  readonly findings: readonly Finding[];
+  readonly harms: readonly Harm[];
+  readonly timeline: readonly string[];
+  readonly callbacks: number;
+}
+
+export async function runPlan(product: Product, plan: Plan): Promise<Result> {
+  const cluster = await product.testCluster({
+    members: plan.members,
+    seed: plan.seed,
+    startsAt: STARTS_AT,
+    stallTimeout: Infinity,
+  });
+  const world = new World(product, plan, cluster, await cluster.connect('operator'));
+  const reportAs = (check: string) => (error: unknown) =>
+    world.report(`${check}:${codeOf(error)}`, undefined, Object(error).stack);
+  const onUnhandled = reportAs('unhandled-rejection');
+  process.on('unhandledRejection', onUnhandled);
+  try {
+    await play(world).catch(reportAs('exception'));
+    // Node.js reports unhandled rejections between iterations of the event loop.
+    await setImmediate();
+    return {
+      findings: [...world.findings],
+      harms: world.services.flatMap((service) => harmsOf(service, world.calmAt)),
+      timeline: [...cluster.timeline],
+      callbacks: world.services.reduce((sum, { calls }) => sum + calls.length, 0),
+    };
+  } finally {
+    await cluster.close();
+    for (const cleanup of world.cleanups) cleanup();
+    process.off('unhandledRejection', onUnhandled);
+  }
+}
+
+async function play(world: World): Promise<void> {
+  while (world.inputs < FIRST_INPUTS) await world.cluster.advanceUntil(produce(world));
+  for (let slot = 0; slot < world.plan.processes; slot += 1) startApp(world, slot);
+  await applyFaults(world);
+  await world.cluster.advance(AFTERMATH_MS);
+  world.calmAt = world.now;
+  world.cluster.note('the faults have ended');
+  await checkRecovery(world);
+  await checkShutdown(world);
+}

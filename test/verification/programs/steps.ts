@@ -1,0 +1,63 @@
+/** The calls that a callback makes while it works, and the recipes that it nests. */
+import type { Grant } from '../../../client/index.js';
+import { checkOwnership } from './checks.js';
+import type { Behavior } from './plan.js';
+import { type Call, resourceOf, type World } from './world.js';
+
+export async function takeStep(world: World, call: Call, step: NonNullable<Behavior['step']>): Promise<unknown> {
+  const { client, process } = call.app;
+  const owner = call.owner as Grant;
+  const name = resourceOf(call);
+  switch (step) {
+    case 'assertHeld':
+      return owner.assertHeld();
+    case 'whenHeld':
+      await owner.whenHeld();
+      return checkOwnership(world, call);
+    case 'get':
+      return client.kv.get(name);
+    case 'leader':
+      return client.election('observed').leader();
+    case 'require':
+      return client.txn().require(owner).then(world.product.put(name, '')).commit();
+    case 'transact':
+      return client.transact(async (tx) => {
+        tx.require(owner);
+        await tx.get(name);
+        tx.put(name, '');
+      });
+    case 'fenced':
+      return world.product.fenced(fakePool(world.fences), { name, grant: owner }, () => process.sleep(20));
+  }
+}
+
+export function runNested<Result>(call: Call, nest: Behavior['nest'], work: () => Promise<Result>): Promise<Result> {
+  const { client, process } = call.app;
+  const name = `${call.service.name}-inner-${call.service.calls.indexOf(call)}`;
+  switch (nest) {
+    case undefined:
+      return work();
+    case 'request':
+      return client.locks.request(name, work);
+    case 'once':
+      return client.once(name, work);
+    case 'acquire':
+      return client
+        .mutex(name)
+        .acquire()
+        .then((grant) => work().finally(() => grant.release()));
+    case 'cleanup':
+      return work().finally(() => process.sleep(2_000));
+  }
+}
+
+/** Returns a PostgreSQL pool that implements only the claim of a fence. */
+function fakePool(fences: Map<string, number>) {
+  const query = async (sql: string, values: readonly unknown[] = []) => {
+    const [name, token] = [String(values[0]), Number(values[1])];
+    if (!sql.includes('INSERT INTO fences') || token < (fences.get(name) ?? 0)) return { command: '', rows: [] };
+    fences.set(name, token);
+    return { command: 'INSERT', rows: [{ token }] };
+  };
+  return { connect: async () => ({ query, on() {}, removeListener() {}, release(_destroy?: unknown) {} }) };
+}

@@ -1,0 +1,156 @@
+/** The state of one run: its processes, and the record of what their callbacks did. */
+import { AsyncResource } from 'node:async_hooks';
+import type { Client, Grant, Op } from '../../../client/index.js';
+import type { TestCluster, TestProcess } from '../../../testing/index.js';
+import type { Plan, Service } from './plan.js';
+import type { Product } from './product.js';
+
+export interface Finding {
+  readonly check: string;
+  /** The name of the service, unless the finding concerns a whole process or cluster. */
+  readonly service: string | undefined;
+  readonly detail: string;
+}
+
+/** One process of the application. */
+export interface App {
+  readonly name: string;
+  readonly slot: number;
+  readonly client: Client;
+  readonly process: TestProcess;
+  /** Aborts the `signal` option of all recipes. */
+  readonly stop: AbortController;
+  /** The services whose call has not settled. */
+  readonly pending: Set<ServiceRun>;
+  /** Closes the client, and starts a successor. */
+  readonly close: (timeout: number) => Promise<void>;
+  stoppedAt?: number;
+  state: 'open' | 'closing' | 'closed' | 'killed';
+  /** True after a handler has awaited `close` and shut the application down. Callbacks then return unfinished. */
+  isTornDown?: boolean;
+  wasPaused?: boolean;
+}
+
+type Owner = Pick<Grant, 'token' | 'assertHeld'>;
+
+/** The argument of a callback, in one shape for all recipes. */
+export interface Work {
+  /** The job, `once` key, scheduled time, partition or permit. Otherwise 0. */
+  readonly item: number;
+  readonly owner: Owner;
+  readonly signals: {
+    readonly signal: AbortSignal;
+    readonly stopSignal?: AbortSignal;
+    readonly lostSignal?: AbortSignal;
+  };
+  /** The keys of a feed's batch. */
+  readonly keys?: readonly string[];
+  /** Writes and ends the ownership in one transaction. */
+  readonly commit?: (write: Op<unknown>) => Promise<unknown>;
+}
+
+/** One execution of a callback. */
+export interface Call extends Work {
+  readonly app: App;
+  readonly service: ServiceRun;
+  readonly lost: AbortSignal;
+  readonly startedAt: number;
+  /** The last time at which the running callback was the owner. */
+  heldAt?: number;
+  lostAt?: number;
+  endedAt?: number;
+  error?: unknown;
+  /** The work is complete, although its commit may fail. */
+  isFinished?: boolean;
+  /** The callback has finished and returned before its signal aborted. */
+  isSuccess?: boolean;
+  /** A callback with a higher token has started during this one. */
+  wasOvertaken?: boolean;
+}
+
+export interface ServiceRun extends Service {
+  readonly calls: Call[];
+  /** The error codes with which the recipe has rejected in running processes. */
+  readonly rejections: Set<string>;
+  /** For each `once` key, the index of the call whose result was returned. */
+  readonly results: Map<number, number>;
+  readonly deadLetters: Set<number>;
+}
+
+/** The error of a callback that fails by itself. */
+export class OwnError extends Error {
+  override readonly name = 'OwnError';
+}
+
+export class World {
+  readonly services: readonly ServiceRun[];
+  readonly apps: App[] = [];
+  readonly findings: Finding[] = [];
+  /** The highest token that has written to each fenced resource. */
+  readonly fences = new Map<string, number>();
+  readonly cleanups: (() => void)[] = [];
+  /** An async context outside all callbacks. */
+  readonly outside = new AsyncResource('Program');
+  /** The number of jobs in each queue, and of keys in each feed. */
+  inputs = 0;
+  /** From this time on, no fault is active, and all callbacks are short and correct. */
+  calmAt = Infinity;
+
+  constructor(
+    readonly product: Product,
+    readonly plan: Plan,
+    readonly cluster: TestCluster,
+    readonly operator: Client,
+  ) {
+    this.services = plan.services.map((service) => ({
+      ...service,
+      calls: [],
+      rejections: new Set(),
+      results: new Map(),
+      deadLetters: new Set(),
+    }));
+  }
+
+  get now(): number {
+    return this.cluster.now;
+  }
+
+  get isCalm(): boolean {
+    return this.now >= this.calmAt;
+  }
+
+  /** Records the first violation of a check by each service. */
+  report(check: string, service?: Service, detail = ''): void {
+    const finding = { check, service: service?.name, detail };
+    if (this.findings.some((other) => isSame(finding, other))) return;
+    this.findings.push(finding);
+    this.cluster.note(`VIOLATION ${check} ${service?.name ?? ''} ${detail}`);
+  }
+}
+
+export function isSame(a: Finding, b: Finding): boolean {
+  return a.check === b.check && a.service === b.service;
+}
+
+export function isHeld({ owner }: Work): boolean {
+  try {
+    owner.assertHeld();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export function callsFor(service: ServiceRun, item: number): readonly Call[] {
+  return service.calls.filter((call) => call.item === item);
+}
+
+/** Names what a call owns. All runs of a schedule share one lock. */
+export function resourceOf({ service, item }: Call): string {
+  return `${service.name}/${service.recipe === 'cron' ? 0 : item}`;
+}
+
+export function codeOf(error: unknown): string {
+  const { code, name } = Object(error);
+  return typeof code === 'string' ? code : String(name);
+}
