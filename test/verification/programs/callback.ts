@@ -64,17 +64,18 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
     await app.process.sleep(ms);
     checkOwnership(world, call);
   };
-  const workFor = async (ms: number): Promise<void> => {
+  const workFor = async (ms: number, obeyed = signals): Promise<void> => {
     await pause(ms);
     if (app.isTornDown) return;
-    if (obeys) signals[obeys]?.throwIfAborted();
+    if (obeys) obeyed[obeys]?.throwIfAborted();
     if (step) await takeStep(world, call, step);
   };
 
   registerCloser(world, call, behavior);
-  await runNested(call, behavior.nest, async () => {
+  await runNested(call, behavior.nest, async (inner) => {
     await workFor(1);
-    for (let ms = 0; ms < behavior.ms && !world.isCalm && !app.isTornDown; ms += STEP_MS) await workFor(STEP_MS);
+    for (let ms = 0; ms < behavior.ms && !world.isCalm && !app.isTornDown; ms += STEP_MS)
+      await workFor(STEP_MS, behavior.obeysInner ? inner : signals);
   });
   if (end === 'throw') throw new OwnError();
   while (end === 'hang' && !world.isCalm) await pause(STEP_MS);

@@ -127,7 +127,11 @@ describe('the checks', () => {
       (client) => patch(client, 'close', () => async () => undefined),
       planOf('registry'),
     ],
-    [['timer-after-close'], ({ clock }) => clock.setTimer(() => undefined, 600_000), planOf('mutex')],
+    [
+      ['timer-after-close'],
+      ({ clock }, { sleep }) => sleep(1).then(() => clock.setTimer(() => undefined, 600_000)),
+      planOf('mutex'),
+    ],
   ])('report %j only for a faulty client', async (checks, bug, plan) => {
     expect(checksOf(await runPlan(correct, plan))).toEqual([]);
     expect(checksOf(await runPlan(productWith(bug), plan))).toEqual(expect.arrayContaining(checks));

@@ -34,7 +34,7 @@ export function drawPlan(seed: number): Plan {
     members: chance(random, 0.08) ? 3 : 1,
     processes: pick(random, [1, 2, 2, 2, 3]),
     services: Array.from({ length: SERVICES }, (_, index) => drawService(seed, `s${index}`, hasCloser && index === 0)),
-    faults: chance(random, 0.7) ? drawOverlappingFaults(random) : drawScatteredFaults(random),
+    faults: chance(random, hasCloser ? 0.3 : 0.8) ? drawOverlappingFaults(random) : drawScatteredFaults(random),
   };
 }
 
@@ -45,7 +45,7 @@ function drawService(seed: number, name: string, isCloser: boolean): Service {
     pick<readonly Recipe[]>(random, [
       [...LOCK_RUNS, ...HANDLES],
       ['lead', 'lead', 'lead', 'partitions', 'partitions', 'registry'],
-      RECORDED,
+      isCloser ? ['queue'] : RECORDED,
       [...RECORDED, 'queue'],
     ]),
   );
@@ -54,11 +54,14 @@ function drawService(seed: number, name: string, isCloser: boolean): Service {
     const value = sometimes(streamOf(seed, `${name} ${option.name}`), option.probability, option.values);
     if (value !== undefined) options[option.name] = value;
   }
+  // A fence rejects a write only if the successor uses the fence too, so the behaviors share their step.
+  const step = sometimes(random, isCloser ? 0.3 : 0.75, [...STEPS, 'fenced', 'fenced', 'fenced']);
   const drawBehavior = (): Behavior => ({
     ms: pick(random, [0, 4_000, 4_000, 12_000, 12_000, 24_000]),
     obeys: sometimes(random, isCloser ? 0.3 : 0.75, ['stopSignal', 'stopSignal', 'signal']),
-    step: sometimes(random, 0.7, [...STEPS, 'fenced']),
-    nest: sometimes(random, 0.25, NESTS),
+    step,
+    nest: sometimes(random, 0.35, NESTS),
+    obeysInner: sometimes(random, 0.5, [true]),
     end: sometimes(random, 0.4, ['throw', 'hang', 'commit', 'commit', uses({ recipe }, RECORDED) ? 'watch' : 'throw']),
     close: isCloser ? pick(random, CLOSERS) : undefined,
     untraced: sometimes(random, 0.3, [true]),
@@ -70,7 +73,7 @@ function drawService(seed: number, name: string, isCloser: boolean): Service {
 function drawOverlappingFaults(random: Random): Fault[] {
   const long = drawFault(
     random,
-    ['down', 'path', 'path', 'isolate', 'isolate', 'pause'],
+    ['down', 'path', 'path', 'isolate', 'isolate', 'isolate', 'pause'],
     2_500 + random.below(5_000),
     6_000 + random.below(36_000),
   );

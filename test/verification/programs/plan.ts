@@ -25,6 +25,8 @@ export interface Behavior {
   readonly step?: (typeof STEPS)[number] | undefined;
   /** The recipe or `finally` block around the work. */
   readonly nest?: (typeof NESTS)[number] | undefined;
+  /** Obeys the signal of the nested recipe instead of the callback's own. */
+  readonly obeysInner?: boolean | undefined;
   /** The action after the work. `hang` and `watch` last until the faults have ended. */
   readonly end?: 'throw' | 'hang' | 'watch' | 'commit' | undefined;
   /** The place from which the callback closes its client. */

@@ -60,7 +60,7 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
       client.feed(name, { prefix: INPUT_PREFIX }).consume((batch) => {
         const keys =
           batch.kind === 'events'
-            ? batch.events.flatMap((event) => ("kv" in event ? event.kv.key : []))
+            ? batch.events.flatMap((event) => ('kv' in event ? event.kv.key : []))
             : 'entries' in batch
               ? batch.entries.map(({ key }) => key)
               : [];

@@ -2,7 +2,7 @@
 import type { Grant } from '../../../client/index.js';
 import { checkOwnership } from './checks.js';
 import type { Behavior } from './plan.js';
-import { type Call, resourceOf, type World } from './world.js';
+import { type Call, resourceOf, type Work, type World } from './world.js';
 
 export async function takeStep(world: World, call: Call, step: NonNullable<Behavior['step']>): Promise<unknown> {
   const { client, process } = call.app;
@@ -31,7 +31,11 @@ export async function takeStep(world: World, call: Call, step: NonNullable<Behav
   }
 }
 
-export function runNested<Result>(call: Call, nest: Behavior['nest'], work: () => Promise<Result>): Promise<Result> {
+export function runNested<Result>(
+  call: Call,
+  nest: Behavior['nest'],
+  work: (inner?: Work['signals']) => Promise<Result>,
+): Promise<Result> {
   const { client, process } = call.app;
   const name = `${call.service.name}-inner-${call.service.calls.indexOf(call)}`;
   switch (nest) {
@@ -45,7 +49,7 @@ export function runNested<Result>(call: Call, nest: Behavior['nest'], work: () =
       return client
         .mutex(name)
         .acquire()
-        .then((grant) => work().finally(() => grant.release()));
+        .then((grant) => work(grant).finally(() => grant.release()));
     case 'cleanup':
       return work().finally(() => process.sleep(2_000));
   }
