@@ -21,6 +21,7 @@ export function startApp(world: World, slot: number): void {
       client,
       process,
       state: 'open',
+      connectedAt: world.now,
       stop: new AbortController(),
       pending: new Set(),
       close: (timeout) => close(world, app, timeout, timers),

@@ -23,7 +23,7 @@ export function checkStart(world: World, call: Call): void {
   if ((app.stoppedAt ?? now) < now && !uses(service, HANDLES)) report('starts-after-stop');
   if (!uses(service, RECORDED)) return;
   const earlier = callsFor(service, item);
-  if (earlier.some((one) => one.isSuccess && !allowed.mayRepeat(plan, one, call))) report('finished-work-repeats');
+  if (earlier.some((one) => one.isSuccess && !allowed.mayRepeat(world, one, call))) report('finished-work-repeats');
   const running = earlier.filter((one) => one.app === app && one.endedAt === undefined);
   if (running.some((one) => !allowed.mayRunBeside(plan, one, now))) report('beside-itself');
   if (service.recipe === 'cron' && earlier.length > (service.options.retries ?? 0)) report('too-many-runs');

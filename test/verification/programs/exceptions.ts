@@ -3,7 +3,7 @@
  * compares the quotes with that page. A quote that is marked as proposed is not on the page yet.
  */
 import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
-import { type App, type Call, codeOf, OwnError } from './world.js';
+import { type App, type Call, codeOf, OwnError, type World } from './world.js';
 
 /** Proposed, Stopping a callback: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
 export function mayBeEvicted(plan: Plan): boolean {
@@ -41,10 +41,12 @@ export function mayStayUnrecorded(plan: Plan, { app }: Call): boolean {
 /**
  * Contract, Work during an outage: "the client records that when it reconnects, unless another process has taken the work"
  * Contract, Work during an outage: "The finished batch is delivered again"
+ * Proposed, Work during an outage: "A consumer that has started in the outage can return a finished job to the queue first."
  */
-export function mayRepeat(plan: Plan, earlier: Call, next: Call): boolean {
+export function mayRepeat({ plan, apps }: World, earlier: Call, next: Call): boolean {
+  const isRequeued = next.service.recipe === 'queue' && apps.some(({ connectedAt }) => connectedAt > earlier.startedAt);
   // Leases expire in an outage only if the members keep running.
-  const isTaken = earlier.app !== next.app && hasFault(plan, 'path');
+  const isTaken = (earlier.app !== next.app || isRequeued) && hasFault(plan, 'path');
   return isTaken || next.service.recipe === 'feed' || mayStayUnrecorded(plan, earlier);
 }
 

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { programsStep } from '../nightly/steps.js';
 
 /** These take about a minute. */
-const SEEDS = 60;
+const SEEDS = 80;
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {

@@ -24,6 +24,7 @@ export interface App {
   readonly pending: Set<ServiceRun>;
   /** Closes the client, and starts a successor. */
   readonly close: (timeout: number) => Promise<void>;
+  readonly connectedAt: number;
   stoppedAt?: number;
   state: 'open' | 'closing' | 'closed' | 'killed';
   /** True after a handler has awaited `close` and shut the application down. Callbacks then return unfinished. */
