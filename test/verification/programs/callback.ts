@@ -76,6 +76,7 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
     await workFor(1);
     for (let ms = 0; ms < behavior.ms && !world.isCalm && !app.isTornDown; ms += STEP_MS)
       await workFor(STEP_MS, behavior.obeysInner ? inner : signals);
+    call.hasWorked = end !== 'throw' && !app.isTornDown;
   });
   if (end === 'throw') throw new OwnError();
   while (end === 'hang' && !world.isCalm) await pause(STEP_MS);

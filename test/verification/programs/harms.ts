@@ -36,7 +36,7 @@ export function harmsOf(service: ServiceRun, calmAt: number): readonly Harm[] {
 }
 
 function repetitions({ calls }: ServiceRun): number {
-  const finished = calls.flatMap(({ isFinished, keys, item }) => (isFinished ? (keys ?? [String(item)]) : []));
+  const finished = calls.flatMap(({ hasWorked, keys, item }) => (hasWorked ? (keys ?? [String(item)]) : []));
   return finished.length - new Set(finished).size;
 }
 

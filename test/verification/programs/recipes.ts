@@ -3,6 +3,7 @@ import type { Grant, Mutex, Op } from '../../../client/index.js';
 import { checkOnceResult } from './checks.js';
 import { INPUT_PREFIX, queueOf } from './inputs.js';
 import type { Recipe } from './plan.js';
+import { withCleanup } from './steps.js';
 import type { App, ServiceRun, Work, World } from './world.js';
 
 export const STARTS_AT = new Date('2030-01-01T00:00:00Z');
@@ -68,11 +69,11 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
       }, options),
     async acquire(callback) {
       const grant = await client.mutex(name).acquire(options);
-      await callback(locked(grant)).finally(() => grant.release());
+      await withCleanup(callback(locked(grant)), () => grant.release());
     },
     async campaign(callback) {
       const term = await client.election(name).campaign(options);
-      await callback(owned(term, 0)).finally(() => term.resign());
+      await withCleanup(callback(owned(term, 0)), () => term.resign());
     },
     async once(callback) {
       const { ttl, ...others } = options;

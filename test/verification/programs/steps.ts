@@ -49,9 +49,17 @@ export function runNested<Result>(
       return client
         .mutex(name)
         .acquire()
-        .then((grant) => work(grant).finally(() => grant.release()));
+        .then((grant) => withCleanup(work(grant), () => grant.release()));
     case 'cleanup':
-      return work().finally(() => process.sleep(2_000));
+      return withCleanup(work(), () => process.sleep(2_000));
+  }
+}
+
+export async function withCleanup<Result>(work: Promise<Result>, cleanup: () => Promise<unknown>): Promise<Result> {
+  try {
+    return await work;
+  } finally {
+    await cleanup();
   }
 }
 

@@ -61,6 +61,8 @@ export interface Call extends Work {
   lostAt?: number;
   endedAt?: number;
   error?: unknown;
+  /** All steps have had their effects, although a nested recipe may still reject. */
+  hasWorked?: boolean;
   /** The work is complete, although its commit may fail. */
   isFinished?: boolean;
   /** The callback has finished and returned before its signal aborted. */
