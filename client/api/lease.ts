@@ -172,7 +172,7 @@ export class Lease implements AsyncDisposable {
     return this.#end !== undefined && this.#loss === undefined;
   }
 
-  /** @internal @hidden Whether the lease has ended because its keepalives got no response. The cluster may still have it. */
+  /** @internal @hidden Whether the lease has ended while the cluster was unreachable. The cluster may still have it. */
   get wasLostInOutage(): boolean {
     return this.#wasLostInOutage;
   }
@@ -302,6 +302,9 @@ export class Lease implements AsyncDisposable {
 
   /** @internal Like `revoke`, but retries until the cluster responds or the client closes. Never rejects. */
   async giveUp(): Promise<void> {
+    // A worker that stops during an outage must still record its finished work.
+    if (this.#end === undefined && this.#unrecorded > 0)
+      this.#wasLostInOutage = this.#args.deps.state() !== 'connected';
     await this.#args.revoker.giveUp(this.end('it was revoked'), this.recording);
     this.#givenUpAt = Math.min(this.#givenUpAt, this.#args.deps.clock.now());
   }

@@ -143,3 +143,11 @@ it.each([
   const next = (await client.schedules.history('c')).find(({ state }) => state === 'succeeded');
   expect(Math.floor((Number(next?.startedAt) - Number(next?.scheduledAt)) / 1_000)).toBe(lateSeconds);
 });
+
+it('records a finished job although its consumer stops during the outage', async () => {
+  const stop = new AbortController();
+  const { client, sleep, run, faults } = await setUp(RECIPES.job, { signal: stop.signal, stopTimeout: 0 });
+  void sleep(4_000).then(() => stop.abort());
+  await run(() => sleep(1_000), faults.outage);
+  expect(await client.queue('q').stats()).toMatchObject({ ready: 0, active: 0, dead: 0 });
+});

@@ -4,7 +4,7 @@ import { closeAfterWork, registerCloser } from './closers.js';
 import { APPROVAL_KEY } from './inputs.js';
 import { type Behavior, uses } from './plan.js';
 import { runNested, takeStep } from './steps.js';
-import { type Call, callsFor, codeOf, OwnError, type Work, type World } from './world.js';
+import { type Call, callsFor, codeOf, isHeld, OwnError, type Work, type World } from './world.js';
 
 const STEP_MS = 2_000;
 const CALM: Behavior = { ms: 0, obeys: 'stopSignal' };
@@ -49,6 +49,7 @@ async function record(world: World, call: Call, behavior: Behavior): Promise<num
     throw error;
   } finally {
     call.endedAt = world.now;
+    call.wasHeldAtEnd = isHeld(call);
     lost.removeEventListener('abort', onLost);
     const end = call.error ? codeOf(call.error) : call.isFinished ? 'finished' : 'unfinished';
     world.cluster.note(

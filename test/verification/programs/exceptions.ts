@@ -1,21 +1,21 @@
 /**
  * The cases in which a check does not apply. Each quotes its section of docs/concepts/recipe-contract.md, and a test
- * compares the quotes with that page. A quote that is marked as proposed is not on the page yet.
+ * compares the quotes with that page.
  */
 import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
 import { type App, type Call, codeOf, OwnError, type World } from './world.js';
 
-/** Proposed, Stopping a callback: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
+/** Contract, Stopping a callback: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
 export function mayBeEvicted(plan: Plan): boolean {
   return hasFault(plan, 'steal', 'revoke');
 }
 
-/** Proposed, Work during an outage: "A process that alone is cut off or paused loses its work after the TTL, also with `outageGrace`." */
+/** Contract, Work during an outage: "A process that alone is cut off or paused loses its work after the TTL, also with `outageGrace`." */
 export function mayLoseOwnership(plan: Plan): boolean {
   return mayBeEvicted(plan) || hasFault(plan, 'isolate', 'pause');
 }
 
-/** Proposed, Timeouts during an outage: "In a paused process, timeouts and signals are late by the length of the pause." */
+/** Contract, Timeouts during an outage: "In a paused process, timeouts and signals are late by the length of the pause." */
 export function mayBeLate(app: App): boolean {
   return app.wasPaused === true;
 }
@@ -25,15 +25,19 @@ export function maySignalLate({ app, service }: Call): boolean {
   return service.options.outageGrace !== undefined || mayBeLate(app);
 }
 
-/** Proposed, Work during an outage: "With the option, they abort when the grace period has passed too." */
+/** Contract, Work during an outage: "With the option, they abort when the grace period has passed too." */
 export function mayLoseLease(plan: Plan, { options }: Service): boolean {
   return options.outageGrace !== LONG_GRACE_MS || mayLoseOwnership(plan);
 }
 
-/** Proposed, Work during an outage: "A client that closes or exits before it reconnects records nothing." */
-export function mayStayUnrecorded(plan: Plan, { app }: Call): boolean {
+/**
+ * Contract, Work during an outage: "A client that closes or exits before it reconnects records nothing."
+ * Contract, Work during an outage: "A cron run that returns during its grace period succeeds only if the cluster confirms its lock."
+ */
+export function mayStayUnrecorded(plan: Plan, { app, service, wasHeldAtEnd, lost }: Call): boolean {
   return (
     mayLoseOwnership(plan) ||
+    (service.recipe === 'cron' && wasHeldAtEnd === false && lost.aborted) ||
     (app.state !== 'open' && hasFault(plan, 'down', 'quorum', 'path', 'leaderKill', 'dropReply', 'kill'))
   );
 }
@@ -41,7 +45,7 @@ export function mayStayUnrecorded(plan: Plan, { app }: Call): boolean {
 /**
  * Contract, Work during an outage: "the client records that when it reconnects, unless another process has taken the work"
  * Contract, Work during an outage: "The finished batch is delivered again"
- * Proposed, Work during an outage: "A consumer that has started in the outage can return a finished job to the queue first."
+ * Contract, Work during an outage: "A consumer that has started in the outage can return a finished job to the queue first."
  */
 export function mayRepeat({ plan, apps }: World, earlier: Call, next: Call): boolean {
   const isRequeued = next.service.recipe === 'queue' && apps.some(({ connectedAt }) => connectedAt > earlier.startedAt);
@@ -50,7 +54,7 @@ export function mayRepeat({ plan, apps }: World, earlier: Call, next: Call): boo
   return isTaken || next.service.recipe === 'feed' || mayStayUnrecorded(plan, earlier);
 }
 
-/** Proposed, Stopping a callback: "A job that outlasts its `jobTimeout` has failed, and its retry does not wait for it." */
+/** Contract, Stopping a callback: "A job that outlasts its `jobTimeout` has failed, and its retry does not wait for it." */
 export function hasTimedOut({ service, startedAt, endedAt }: Call, now: number): boolean {
   // The consumer starts the timer shortly before the callback.
   return (endedAt ?? now) - startedAt >= (service.options.jobTimeout ?? Infinity) - 1;
@@ -68,13 +72,13 @@ export function isOwnTimeout({ options }: Service, error: unknown): boolean {
 
 /**
  * Contract, Stopping a callback: "and `lead` with `TERM_OVERRUN`"
- * Proposed, Outcome of an error: "A lock's `run`, `once`, `lead` and `consume` reject with an error of the callback's own."
+ * Contract, Outcome of an error: "A lock's `run`, `once`, `lead` and `consume` reject with an error of the callback's own."
  */
 export function isCallbackFailure(error: unknown): boolean {
   return error instanceof OwnError || codeOf(error) === 'TERM_OVERRUN';
 }
 
-/** Proposed, Work during an outage: "Without `outageGrace`, `lead` rejects if a call times out in its callback before the term is lost." */
+/** Contract, Work during an outage: "Without `outageGrace`, `lead` rejects if a call times out in its callback before the term is lost." */
 export function mayLeaveElection({ recipe, options }: Service, error: unknown): boolean {
   return (
     recipe === 'lead' &&
@@ -83,7 +87,7 @@ export function mayLeaveElection({ recipe, options }: Service, error: unknown): 
   );
 }
 
-/** Proposed, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work." */
+/** Contract, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work." */
 export function isFailureOfWork(call: Call, now: number): boolean {
   const isPauseTimeout = mayBeLate(call.app) && codeOf(call.error) === 'DEADLINE_EXCEEDED';
   return isCallbackFailure(call.error) || isPauseTimeout || hasTimedOut(call, now);

@@ -67,6 +67,8 @@ export interface Call extends Work {
   isFinished?: boolean;
   /** The callback has finished and returned before its signal aborted. */
   isSuccess?: boolean;
+  /** Whether `assertHeld` passed when the callback ended. */
+  wasHeldAtEnd?: boolean;
   /** A callback with a higher token has started during this one. */
   wasOvertaken?: boolean;
 }
