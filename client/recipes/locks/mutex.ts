@@ -17,7 +17,14 @@ import { CachedLock } from './cached-lock.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 import { LocalAcquireQueue } from './local-acquire-queue.js';
-import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+import {
+  type LockCallback,
+  type RunOptions,
+  needsLaterStart,
+  runUnder,
+  type TryRunResult,
+  tryRunUnder,
+} from './run-under.js';
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {
@@ -101,7 +108,9 @@ export class Mutex {
   run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
     return (
       this.#refusal(options) ??
-      runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquireToRun(own))
+      runUnder(this.#deps, { keys: this.keys, body, options }, (own) =>
+        needsLaterStart(own) ? this.acquireToRun(own) : this.acquire(own),
+      )
     );
   }
 
@@ -114,7 +123,9 @@ export class Mutex {
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
     return (
       this.#refusal(options) ??
-      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.#try(own, { startsLater: true }))
+      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) =>
+        needsLaterStart(own) ? this.#try(own, { startsLater: true }) : this.tryAcquire(own),
+      )
     );
   }
 

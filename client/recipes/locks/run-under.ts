@@ -48,7 +48,7 @@ interface RunCall<Result> extends Pick<Task, 'isRecorded'> {
 
 /** The steps that lead to the start of a callback. */
 interface Start<Result, Acquired> {
-  /** Must acquire with `startsLater`. */
+  /** Must acquire with `startsLater` if `needsLaterStart`. */
   readonly acquire: (options: AcquireOptions) => Promise<Acquired>;
   readonly start: (grant: Acquired) => Promise<Result>;
   readonly isSteal?: boolean | undefined;
@@ -66,6 +66,11 @@ class LockTask implements Task {
   stop(reason: unknown): void {
     this.grant.requestStop(reason);
   }
+}
+
+/** Only a lock-delay depends on `startsLater`. Other calls use the public `acquire`, which an application's tests may stub. */
+export function needsLaterStart({ lockDelay }: AcquireOptions): boolean {
+  return lockDelay !== undefined;
 }
 
 /** Calls `acquire`, runs the callback, and then releases the lock. */
