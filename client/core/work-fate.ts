@@ -32,8 +32,8 @@ const FATES: { readonly [Kind in WorkKind]: { readonly [Key in Cause]?: ErrorFat
   cronRun: {},
   // The caller receives every error.
   once: {},
-  term: { loss: 'interrupted', reportedLoss: 'interrupted' },
-  graceTerm: { loss: 'interrupted', reportedLoss: 'interrupted', outage: 'interrupted' },
+  term: { loss: 'interrupted', reportedLoss: 'excused' },
+  graceTerm: { loss: 'interrupted', reportedLoss: 'excused', outage: 'interrupted' },
 };
 
 /** Returns the mildest fate that any of `causes` has. `excuses` counts the earlier `excused` errors of the same work. */

@@ -118,6 +118,22 @@ describe.each(Object.entries(RECIPES))('a %s', (_kind, recipe: Recipe) => {
   });
 });
 
+it.each([
+  { termMs: 0, terms: 11, end: 'AbortError' },
+  { termMs: 4_000, terms: 15, end: 'done' },
+])('ends lead with $end if each term loses a nested lock after $termMs ms', async ({ termMs, ...expected }) => {
+  const { cluster, client, sleep, faults } = await setUp(RECIPES.term, {});
+  let terms = 0;
+  const body = async () =>
+    ++terms === 15 ? 'done' : client.locks.request('inner', () => sleep(termMs).then(faults.steal));
+  const leading = client.election('e').lead(body, { ttl: 3_000 });
+  const end = await cluster.advanceUntil(
+    leading.catch(({ name }: Error) => name),
+    { timeLimit: 90_000 },
+  );
+  expect({ terms, end }).toEqual(expected);
+});
+
 describe.each([8_000, 15_000, 24_000])('a jobTimeout of %d ms with outageGrace', (jobTimeout) => {
   it.each([false, true])('does not count the outage, and ends only a hung job (hung: %s)', async (isHung) => {
     const { client, sleep, run, faults } = await setUp(RECIPES.job, { ...GRACE, jobTimeout });
