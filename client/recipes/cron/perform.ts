@@ -138,7 +138,7 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
   let startedAt = 0;
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
   const name = policy.overlap === 'allow' ? undefined : ownerOf(args.name);
-  const work: Work = { kind: 'cronRun', name, lease: grant.heldOn, owner: { stopSignal: signal } };
+  const work: Work = { kind: 'cronRun', name, task: args.task, lease: grant.heldOn, owner: { stopSignal: signal } };
   const mayStart = (waitedMs: number): boolean => {
     if (signal.aborted || !isInTime(attempt, waitedMs)) return false;
     grant.assertHeld();

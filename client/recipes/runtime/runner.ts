@@ -6,7 +6,7 @@ import { type Cause, type ErrorFate, fateOf, type WorkKind } from '../../core/wo
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { carriedCauses } from './error-causes.js';
-import type { RunningTasks } from './running-tasks.js';
+import type { RunningTasks, Task } from './running-tasks.js';
 import { outlastGrace } from './under-lease.js';
 
 export interface RunnerDeps {
@@ -22,6 +22,8 @@ export interface Work {
   /** Identifies the work across leases, such as `the feed "mail"`. Work without a name waits for no earlier callback. */
   readonly name?: string | undefined;
   readonly lease: Lease;
+  /** Default: the task of the async context, which a job of `node-cron` does not have. */
+  readonly task?: Task;
   /** Its `stopSignal` ends the runner's waits. That signal is read only for a wait, because most owners create it lazily. */
   readonly owner: { readonly stopSignal: AbortSignal };
   /** The number of this work's earlier errors that were excused. */
@@ -74,7 +76,7 @@ export async function runHeld<Result>(
   const started = nextSerial();
   try {
     const result = await (name === undefined ? callback() : deps.tasks.ownCallbacks.run(name, lease, callback));
-    deps.tasks.checkReturn();
+    deps.tasks.checkReturn(work.task);
     return { fate: 'done', result };
   } catch (error) {
     const carried = carriedCauses(error, deps.state(), lease, started);

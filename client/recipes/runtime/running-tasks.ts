@@ -231,9 +231,9 @@ export class RunningTasks {
     this.#stopObserving?.();
   }
 
-  /** Throws the reason of `stopSignal` if the current callback has returned too late after its call of `close`. */
-  checkReturn(): void {
-    const task = this.stopSignal.aborted ? enclosingTasks().at(-1) : undefined;
+  /** Throws the reason of `stopSignal` if the given or current task has returned too late after its call of `close`. */
+  checkReturn(given?: Task): void {
+    const task = this.stopSignal.aborted ? (given ?? enclosingTasks().at(-1)) : undefined;
     if (task === undefined) return;
     if (this.closeCalls.isUnfinished(task)) throw this.stopSignal.reason;
     this.closeCalls.onReturn(task);

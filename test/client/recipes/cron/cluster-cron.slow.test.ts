@@ -85,6 +85,18 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       expect(await leases.promise).toBe(0);
     });
 
+    it.each([false, true])('counts only an immediate return after an untraced close (late: %s)', async (isLate) => {
+      const client = await newClient();
+      const job = newJob(async () => {
+        await new Promise<void>((resolve) => void client.close({ timeout: 3_000 }).then(() => resolve()));
+        if (isLate) await new Promise(setImmediate);
+      });
+      await job.on(client);
+      const [start] = await job.untilStarts(1);
+      const end = await job.endOf({ ...start, client: await newClient() });
+      expect(end?.state === 'succeeded').toBe(!isLate);
+    });
+
     it('lets the job of a closing instance finish, and continues on another instance', async () => {
       const ended = createDeferred<void>();
       const job = newJob(() => (job.starts.length === 1 ? ended.promise : undefined));
