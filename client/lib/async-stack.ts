@@ -21,15 +21,22 @@ export function isInTimerOrProcessEvent(): boolean {
   return callSites((site) => !site.isAsync() && isDispatch(site)).length > 0;
 }
 
+/** Whether the async callback of a timer, or an async listener of `process`, awaits the current function. */
+export function isAwaitedByHandler(): boolean {
+  return callSites((site) => site.isAsync() && ['Timeout', 'process'].includes(site.getTypeName() ?? '')).length > 0;
+}
+
 /**
  * Returns a promise that calls `wait` for each of its handlers. The trace inside `wait` then continues into that handler,
  * whereas it ends at an ordinary promise with several handlers. `wait` runs in the current async context, and must
- * settle like `result`.
+ * settle like `result`, the promise of an async function.
  */
 export function tracePerHandler(result: Promise<void>, wait: () => Promise<void>): Promise<void> {
   const waitInContext = AsyncResource.bind(wait);
-  class TracedPromise extends Promise<void> {
-    static override readonly [Symbol.species] = Promise;
+  // The global `Promise` may be that of Bluebird, which allows no subclass.
+  const NativePromise = result.constructor as PromiseConstructor;
+  class TracedPromise extends NativePromise<void> {
+    static override readonly [Symbol.species] = NativePromise;
     // oxlint-disable-next-line unicorn/no-thenable -- `await` skips the `then` of a native promise, but calls that of a subclass
     override then: Promise<void>['then'] = (onResolved, onRejected) => waitInContext().then(onResolved, onRejected);
   }

@@ -5,7 +5,7 @@ import { waitAtMost } from '../../calls/waiting.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
-import { isInTimerOrProcessEvent, tracePerHandler } from '../../lib/async-stack.js';
+import { isAwaitedByHandler, isInTimerOrProcessEvent, tracePerHandler } from '../../lib/async-stack.js';
 import type { Clock } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { type CloseCall, RETURN_MS } from './close-calls.js';
@@ -166,6 +166,7 @@ export class Closing {
     while (this.#state !== 'closed' && call.callers.some(isCaller)) {
       if (call.awaiting.length === 0) call.awaiting = tasks.awaiting().filter(isCaller);
       if (call.awaiting.length > 0 || call.isOverdue) break;
+      if (isAwaitedByHandler()) call.resolvesEarly = false;
       await Promise.race([this.#nextCheck(), decided.promise]);
     }
     // Wakes this method for the other handlers of the call.

@@ -171,6 +171,27 @@ describe('a job that outlasts its own call of client.close', () => {
     expect([await IS_DONE.queue(other), down.signal.reason]).toEqual([false, 0]);
   });
 
+  it.each<[string, (handler: () => unknown) => unknown]>([
+    ['an event of the process', (handler) => events.once('failure', handler).emit('failure')],
+    ['a timer', (handler) => setTimeout(handler)],
+  ])('is not recorded if %s awaits something else before close and the teardown', async (_, dispatch) => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    const [called, down] = [new AbortController(), new AbortController()];
+    const shutDown = async (): Promise<void> => {
+      await sleep(100);
+      await client.close();
+    };
+    const handler = async (): Promise<void> => {
+      called.abort();
+      await shutDown();
+      down.abort(client.stats().leases);
+    };
+    void ROWS.queue.run(client, () => (dispatch(handler), aborted(down.signal)), {});
+    await Promise.all([cluster.advance(500), aborted(called.signal)]);
+    await cluster.advance(8_000);
+    expect([await IS_DONE.queue(other), down.signal.reason]).toEqual([false, 0]);
+  });
+
   it('gets the timeout again if no code waits for that call', async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     await cluster.advanceUntil(ROWS.queue.run(client, () => (void client.close(), sleep(8_000)), {}));
@@ -179,6 +200,27 @@ describe('a job that outlasts its own call of client.close', () => {
 });
 
 describe('a callback that awaits client.close', () => {
+  it('gets no error if the global Promise allows no subclass, like that of Bluebird', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const native = Promise;
+    const final: PromiseConstructor = new Proxy(native, {
+      construct(target, args, newTarget): object {
+        if (newTarget !== final) throw new TypeError('the promise constructor cannot be invoked directly');
+        return Reflect.construct(target, args) as object;
+      },
+    });
+    const close = (): Promise<void> => {
+      globalThis.Promise = final;
+      try {
+        return client.close();
+      } finally {
+        globalThis.Promise = native;
+      }
+    };
+    await cluster.advanceUntil(ROWS.queue.run(client, close, {}));
+    expect(await IS_DONE.queue(other)).toBe(true);
+  });
+
   const FORMS: Record<string, (client: Client, sleep: (ms: number) => Promise<void>) => Promise<unknown>> = {
     'as its result': (client) => client.close(),
     'through then and finally': (client) => client.close().then(noop).finally(noop),
