@@ -94,7 +94,10 @@ export class SqlRun {
    */
   #abandonAfter(beginning: Promise<void>): void {
     this.#isEnded = true;
-    beginning.finally(() => abandon(this.#transaction)).catch(ignore);
+    beginning
+      .catch(ignore)
+      .then(() => abandon(this.#transaction))
+      .catch(ignore);
   }
 
   /**

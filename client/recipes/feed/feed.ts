@@ -365,7 +365,13 @@ class FeedConsumer {
   }
 
   #call<Result>(callback: () => Promise<Result>): Promise<Result> {
-    return this.#worker.call(callback, { isRecorded: true });
+    // The runner is outside this task, so it cannot check the return.
+    const checked = async (): Promise<Result> => {
+      const result = await callback();
+      this.#worker.deps.tasks.checkReturn();
+      return result;
+    };
+    return this.#worker.call(checked, { isRecorded: true });
   }
 
   /** An error of the function or the sink ends `consume`, except for those that restart the consumer. */

@@ -199,6 +199,23 @@ describe('a job that outlasts its own call of client.close', () => {
   });
 });
 
+it.each([
+  { when: 'at once', ms: 0, deliveries: 1 },
+  { when: 'later', ms: 70, deliveries: 2 },
+])('delivers a batch $deliveries times if it returns $when after an untraced close', async ({ ms, deliveries }) => {
+  const { cluster, client, other, sleep } = await startWithClients();
+  let count = 0;
+  const onBatch = async ({ kind }: { readonly kind: string }): Promise<void> => {
+    if (kind !== 'synced' || ++count > 1) return;
+    await untraced(client.close());
+    if (ms > 0) await sleep(ms);
+  };
+  await cluster.advanceUntil(client.feed('x', { prefix: 'p/' }).consume(onBatch, { stopTimeout: 2_000 }));
+  void other.feed('x', { prefix: 'p/' }).consume(onBatch);
+  await cluster.advance(2_000);
+  expect(count).toBe(deliveries);
+});
+
 describe('a callback that awaits client.close', () => {
   it('gets no error if the global Promise allows no subclass, like that of Bluebird', async () => {
     const { cluster, client, other } = await startWithClients();

@@ -14,7 +14,7 @@ function rejectionOf(call: Promise<unknown>): () => Promise<boolean> {
 }
 
 const RECIPES = {
-  async job(client, body, options) {
+  job: async (client, body, options) => {
     const queue = client.queue('q');
     await queue.add(1);
     queue.process(body, { attempts: 1, ...options }).catch(() => undefined);
@@ -100,7 +100,8 @@ describe.each(Object.entries(RECIPES))('a %s', (_kind, recipe: Recipe) => {
 
   it('runs again if it reports an outage only after that has ended', async () => {
     const { client, sleep, run, faults } = await setUp(recipe, GRACE);
-    const body = () => sleep(1_000).then(() => client.kv.get('k').finally(() => sleep(25_000)));
+    const body = () =>
+      sleep(1_000).then(() => client.kv.get('k').catch((error) => sleep(25_000).then(() => Promise.reject(error))));
     expect(await run(body, faults.outage)).toEqual(REPEATED);
   });
 

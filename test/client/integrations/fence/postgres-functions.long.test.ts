@@ -79,8 +79,11 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
   const port = useDatabase('postgres');
   const bouncer = useDatabase('pgbouncer', port);
   const pools: Pool[] = [];
-  const open = (config: PoolConfig = {}): Pool =>
-    pools[pools.push(openPool(port(), { user: 'app', database: 'shop', max: 1, ...config })) - 1]!;
+  const open = (config: PoolConfig = {}): Pool => {
+    const pool = openPool(port(), { user: 'app', database: 'shop', max: 1, ...config });
+    pools.push(pool);
+    return pool;
+  };
 
   beforeAll(async () => {
     const admin = open({ user: 'postgres', database: 'postgres' });

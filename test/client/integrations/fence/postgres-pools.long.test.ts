@@ -29,7 +29,11 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
   const port = useDatabase('postgres');
   const pools: Pool[] = [];
   let name = '';
-  const open = (config: PoolConfig = {}): Pool => pools[pools.push(openPool(port(), { max: 1, ...config })) - 1]!;
+  const open = (config: PoolConfig = {}): Pool => {
+    const pool = openPool(port(), { max: 1, ...config });
+    pools.push(pool);
+    return pool;
+  };
   const written = async () => (await open().query('SELECT FROM registers WHERE name = $1', [name])).rowCount;
   const losable = () => {
     const loss = new AbortController();
