@@ -10,6 +10,7 @@ import { EngineError, type EngineIterator, type EngineOp, type KeyRange, type Pa
 import { corruptFile, corruptionError } from './corruption.js';
 import { EngineFolder, type FolderNames } from './engine-folder.js';
 import { FreshTables } from './fresh-tables.js';
+import { LiveWal } from './live-wal.js';
 import { WalSequence, repeatedOp } from './wal-sequence.js';
 import type { Table, TornTail } from './manifest.js';
 import { readSyncMark, SyncMark } from './sync-mark.js';
@@ -25,12 +26,14 @@ export class EngineFiles {
   /** The latest sequence number that is known to be fsynced. */
   #synced = 0;
   readonly #mark: SyncMark;
+  readonly #wal: LiveWal;
   readonly #tables: FreshTables;
 
   /** `folder` is the engine's directory, which must exist. `loadedValue` decodes a value as the engine stores it. */
   constructor(folder: string, loadedValue: (stored: Buffer) => Buffer = (stored) => stored) {
     this.#folder = new EngineFolder(folder);
     this.#mark = new SyncMark(folder);
+    this.#wal = new LiveWal(this.#folder, this.#mark);
     this.#tables = new FreshTables(() => this.#listTables(), loadedValue);
   }
 
@@ -54,8 +57,9 @@ export class EngineFiles {
     await truncate(path, at);
   }
 
-  /** Verifies the table files of the open engine. The WAL is skipped: it is read only at startup, which verifies it. */
+  /** Verifies the table files of the open engine. The WAL need only exist: it is read and verified at startup. */
   async scrub(pause: Pause): Promise<void> {
+    await this.#wal.check();
     const tables = (await this.#folder.readLiveManifest())?.tables ?? [];
     const names = await this.#folder.names();
     for (const table of tables) {
@@ -97,6 +101,7 @@ export class EngineFiles {
     if (!isSynced) return;
     this.#synced = this.#operations;
     this.#mark.set({ operation: this.#synced, isLast: false });
+    await this.#wal.check();
   }
 
   /**

@@ -6,7 +6,7 @@
  * After a failed write, the mark also records that nothing later was acknowledged. When RocksDB closes, it writes the
  * failed buffer again. If the disk has space by then, the WAL holds a partial record followed by its duplicate.
  */
-import { closeSync, constants, fdatasyncSync, openSync, writeSync } from 'node:fs';
+import { closeSync, constants, fdatasyncSync, fstatSync, openSync, statSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -48,6 +48,11 @@ export class SyncMark {
     // Fsync this file on its first write after the engine opens. Otherwise a power failure could bring back its old
     // content, which may state that an engine write failed and that nothing later was acknowledged.
     if (isFirst) fdatasyncSync(this.#descriptor);
+  }
+
+  /** Returns whether the path now leads to another file than the open one. Throws if it leads to none. */
+  isReplaced(): boolean {
+    return this.#descriptor !== undefined && statSync(this.#path).ino !== fstatSync(this.#descriptor).ino;
   }
 
   close(): void {
