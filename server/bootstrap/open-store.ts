@@ -15,6 +15,7 @@ import { MemoryEngine } from '../storage/engine/memory-engine.js';
 import type { MemberStore } from '../storage/member-store.js';
 import { openMemberStore } from '../storage/open-member-store.js';
 import { bootstrapOrJoin } from './bootstrap.js';
+import { warnOfNearbyData } from './nearby-data.js';
 import type { StartContext } from './start-context.js';
 
 export interface OpenedStore {
@@ -67,6 +68,7 @@ function memoryDisk(clock: Clock): OpenedDisk {
 
 async function openDisk(config: ServerConfig, logger: Logger, calls: DiskCalls): Promise<OpenedDisk> {
   const directory = await calls.watch(openDataDirectory(config.dataDir));
+  await warnOfNearbyData(directory.path, logger);
   const made = await readIdentity(directory.identityFile);
   const { engine, reason } = chooseEngine(config.storageEngine, made?.engine, thisHost());
   logger.info('storage engine', { engine, reason });
