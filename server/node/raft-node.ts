@@ -497,7 +497,7 @@ export class RaftNode implements PeerReceiver {
     for (let tick = ticks; tick > 0; tick -= 1) this.#raft.tick();
     this.health.tick(ticks, now, lateMs);
     this.#proposals.expire(now);
-    this.#level.recordPeers();
+    this.#level.recordPeers(now);
     this.#router.tick(now);
     this.admission?.tick(now);
     this.#reads.tick(now);

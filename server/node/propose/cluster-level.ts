@@ -20,7 +20,7 @@ export interface PeerLevels {
 }
 
 export interface ClusterLevelDeps {
-  readonly raft: Pick<Raft, 'id' | 'term' | 'conf' | 'proposeOwn'>;
+  readonly raft: Pick<Raft, 'id' | 'term' | 'leader' | 'conf' | 'proposeOwn'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   readonly peerLevels: PeerLevels;
   readonly features: Pick<Features, 'known'>;
@@ -38,19 +38,32 @@ export const LEVEL_RAISED = 'feature level raised: older releases cannot join th
  */
 export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
 
+/**
+ * How long a member of an unknown release counts as late instead of down. It is below the SDK's default timeout of 5 s,
+ * so that a call with a fallback for older clusters still succeeds if the member stays away.
+ */
+const LATE_MEMBER_MS = 4_500;
+
 export class ClusterLevel {
   readonly #deps: ClusterLevelDeps;
   /** The last feature level that this member proposed, and the term in which it did. */
   #raised: { readonly term: Term; readonly level: number } = { term: 0, level: 0 };
+  /** When this member first knew both a leader and each peer. */
+  readonly #expectedSince = new Map<NodeId, number>();
+  #now = 0;
 
   constructor(deps: ClusterLevelDeps) {
     this.#deps = deps;
   }
 
   /** Records the levels of the connected peers. Followers call it too, because they may lead when a peer is down. */
-  recordPeers(): void {
+  recordPeers(now: number): void {
     const { raft, transport, peerLevels } = this.#deps;
-    for (const id of raft.conf.voters.concat(raft.conf.learners)) {
+    const members = raft.conf.voters.concat(raft.conf.learners);
+    this.#now = now;
+    for (const id of this.#expectedSince.keys()) if (!members.includes(id)) this.#expectedSince.delete(id);
+    for (const id of members) {
+      if (raft.leader !== 0n && !this.#expectedSince.has(id)) this.#expectedSince.set(id, now);
       const level = id === raft.id ? undefined : transport.levelOf(id);
       if (level !== undefined && level !== peerLevels.get(id)) peerLevels.set(id, level);
     }
@@ -68,8 +81,8 @@ export class ClusterLevel {
     // An unapplied entry of an earlier leader may raise the feature level, so wait until one of this term is applied.
     if (applied.term !== raft.term) return 'later';
     if (this.#raised.term === raft.term && level <= this.#raised.level) return 'reached';
-    const refusal = this.#whyNot(level, isRepair);
-    if (refusal !== undefined) return { refusal };
+    const obstacle = this.#whyNot(level, isRepair);
+    if (obstacle !== undefined) return obstacle;
     // Disconnected members may be restarting with an older release, so the others must be able to do without them.
     const isConnected = (id: NodeId): boolean => id === raft.id || transport.levelOf(id) !== undefined;
     if (!isRepair && !isQuorum(raft.conf.voters, isConnected)) return 'later';
@@ -80,17 +93,21 @@ export class ClusterLevel {
   }
 
   /** Returns why not all members, learners included, are known to support `level`, or undefined if all do. */
-  #whyNot(level: number, isRepair: boolean): string | undefined {
+  #whyNot(level: number, isRepair: boolean): Exclude<LevelResult, 'reached'> | undefined {
     const { raft, transport, peerLevels, features } = this.#deps;
+    let isAnyLate = false;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       const knows = id === raft.id ? features.known : transport.levelOf(id);
-      if (knows !== undefined && knows < level) return `${memberName(id)} runs an older release`;
+      if (knows !== undefined && knows < level) return { refusal: `${memberName(id)} runs an older release` };
       if (knows !== undefined || isRepair) continue;
       const last = peerLevels.get(id);
       const absent = `${memberName(id)} is not connected, and`;
-      if (last === undefined) return `${absent} the leader does not know its release: start or remove that member`;
-      if (last < level) return `${absent} last ran an older release`;
+      if (last === undefined) {
+        if (this.#now - (this.#expectedSince.get(id) ?? this.#now) >= LATE_MEMBER_MS)
+          return { refusal: `${absent} the leader does not know its release: start or remove that member` };
+        isAnyLate = true;
+      } else if (last < level) return { refusal: `${absent} last ran an older release` };
     }
-    return undefined;
+    return isAnyLate ? 'later' : undefined;
   }
 }

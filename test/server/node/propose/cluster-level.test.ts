@@ -228,3 +228,23 @@ describe('a downgraded member', () => {
     },
   );
 });
+
+describe('the first use of a feature in a new cluster whose third member is late', () => {
+  it.each([
+    [1n, NEW, /^done$/],
+    [2n, NEW, /^done$/],
+    [1n, OLD, /member 3 runs an older release/],
+  ])('waits on member %s until the release of the late member is known', async (id, third, expected) => {
+    const cluster = new NodeCluster(3);
+    cluster.releaseOf = (member) => (member === 3n ? third : NEW);
+    for (const early of [1n, 2n]) await cluster.start(early);
+    await cluster.untilLeader();
+    const { kv } = cluster.member(id);
+    const { header } = await cluster.run(kv.put(put('k', 'v')));
+    const result = kv.compact(compact(header.revision), false).then(() => 'done', String);
+    await cluster.clock.advance(3_000);
+    expect(levels(cluster)).toEqual([0, 0]);
+    await cluster.start(3n);
+    expect(await cluster.run(result)).toMatch(expected);
+  });
+});
