@@ -3,6 +3,7 @@
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
+import { exitProcess } from '#common/platform/exit.js';
 import { Failure, usageError } from './core/failure.js';
 import type { Host } from './core/host.js';
 import { run } from './run.js';
@@ -78,4 +79,4 @@ const host: Host = {
   },
 };
 
-void run(host).then((code) => process.exit(code));
+void run(host).then(exitProcess);

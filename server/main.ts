@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** Connects `run`, `dev`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
+import { exitProcess } from '#common/platform/exit.js';
 import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.js';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { limitYoungGeneration } from './host/young-generation.js';
@@ -40,7 +41,7 @@ const host: HostProcess = {
 };
 
 const [command, ...rest] = host.args;
-void runCommand().then((reason) => process.exit(exitCodes[reason]));
+void runCommand().then((reason) => exitProcess(exitCodes[reason]));
 
 // The commands import lazily, so that --help and flag errors work where the storage engine cannot load.
 
