@@ -88,7 +88,7 @@ export const doctor: Command = async (call) => {
     items: findings,
     text: () =>
       [
-        headline,
+        headline + advisorySuffix(findings),
         ...findings.map((finding, place) => `${place + 1}. ${findingLine(finding, call.output)}${adviceText(finding)}`),
         evidence(view),
       ].join('\n\n'),
@@ -96,6 +96,14 @@ export const doctor: Command = async (call) => {
     exit: isStrictFailure ? 'failed' : exit,
   };
 };
+
+/** The count follows the conclusion and avoids the word "warning", because scripts match both. */
+function advisorySuffix(findings: readonly Finding[]): string {
+  const count = findings.filter(({ isAdvisory }) => isAdvisory).length;
+  return count === 0 || findings[0]?.level === 'critical'
+    ? ''
+    : `; ${count} ${count === 1 ? 'advisory' : 'advisories'}`;
+}
 
 function adviceText({ effect, advice }: Finding): string {
   const line = (label: string, text: string): string => (text === '' ? '' : `\n   ${label}: ${oneLine(text)}`);

@@ -2,6 +2,7 @@
 import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import { memoryAdvisories } from '../host/heap-limit.js';
+import type { Advisory } from '../lib/advisory.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
 import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.js';
@@ -45,7 +46,11 @@ export function createDiagnosis(
     hotPrefixes: () => member.hotPrefixes,
     problemOf: (peer) => transport.problemOf(peer),
     failedChecks,
-    advisories: () => [...certificates.advisories(), ...memoryAdvisories()],
+    advisories: () => [
+      ...certificates.advisories(),
+      ...openPeerPortAdvisories(config, node.machine.auth.isEnabled),
+      ...memoryAdvisories(),
+    ],
     warnings: () => {
       const isEnabled = node.machine.auth.isEnabled || isEnablingAuth();
       const hasPassword = (config.initialRootPasswordFile ?? '') !== '' || config.readInitialRootPassword !== undefined;
@@ -99,4 +104,21 @@ export function securityWarnings(
           : [`${endpoint.url} accepts unauthenticated clients: see etcdctl auth enable`]),
       ];
     });
+}
+
+/** Returns an advisory if TLS or users protect the client port, but other machines reach the peer port without TLS. */
+export function openPeerPortAdvisories(
+  { listenClientUrls, listenPeerUrls }: Pick<ServerConfig, 'listenClientUrls' | 'listenPeerUrls'>,
+  hasUsers: boolean,
+): readonly Advisory[] {
+  const isProtected = hasUsers || listenClientUrls.some(isSecure);
+  if (!isProtected || listenPeerUrls.every((endpoint) => isSecure(endpoint) || isLoopback(endpoint))) return [];
+  return [
+    {
+      code: 'peer-port-without-tls',
+      problem: 'the client port is protected, but the peer port has no TLS',
+      effect: 'any program that reaches the peer port can act as a member, and read or change all data',
+      advice: 'use https peer URLs with --peer-trusted-ca-file, or make sure that only members can reach the port',
+    },
+  ];
 }

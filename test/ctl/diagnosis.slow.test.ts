@@ -59,8 +59,12 @@ it('quoratectl doctor --strict prints an advisory once, and keeps its conclusion
   members = await FakeMembers.start(three({ a: { look }, c: { look } }));
   const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '' };
   const { code, output } = await runCtl(['doctor', '--strict'], { environment });
-  expect(output).toMatch(/^Healthy: .*\n\n1\. warning: a, c: a problem\n.*an effect\n.*set --flag\n\nMember status/);
+  expect(output).toMatch(
+    /^Healthy: .*; 1 advisory\n\n1\. warning: a, c: a problem\n.*an effect\n.*set --flag\n\nMember status/,
+  );
   expect(code).toBe(0);
+  const json = await runCtl(['doctor', '-o', 'json'], { environment });
+  expect(JSON.parse(json.output).conclusion).not.toContain('advisory');
 });
 
 describe('quoratectl top', () => {

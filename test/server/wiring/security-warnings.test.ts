@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { ServerConfig } from '../../../server/config/config.js';
-import { securityWarnings } from '../../../server/wiring/diagnosis.js';
+import { openPeerPortAdvisories, securityWarnings } from '../../../server/wiring/diagnosis.js';
 import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
 
 function warningsFor(url: string, hasUsers: boolean, requiresCallerCert = false): readonly string[] {
@@ -18,4 +18,15 @@ it('securityWarnings warns about missing TLS and authentication, except on loopb
   expect(warningsFor('https://0.0.0.0:2379', true)).toEqual([]);
   expect(warningsFor('https://0.0.0.0:2379', false)).toHaveLength(1);
   expect(warningsFor('https://0.0.0.0:2379', false, true)).toEqual([]);
+});
+
+it.each([
+  ['https://0.0.0.0:2379', false, 'http://0.0.0.0:2380', 1],
+  ['http://0.0.0.0:2379', true, 'http://10.0.0.1:2380', 1],
+  ['http://0.0.0.0:2379', false, 'http://0.0.0.0:2380', 0],
+  ['https://0.0.0.0:2379', true, 'http://127.0.0.1:2380', 0],
+  ['https://0.0.0.0:2379', true, 'https://0.0.0.0:2380', 0],
+])('the client URL %s (users: %s) with the peer URL %s causes %i advisories', (client, hasUsers, peer, count) => {
+  const config = { listenClientUrls: [parseEndpointUrl(client)], listenPeerUrls: [parseEndpointUrl(peer)] };
+  expect(openPeerPortAdvisories(config, hasUsers)).toHaveLength(count);
 });
