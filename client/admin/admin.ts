@@ -28,7 +28,7 @@ export class Admin {
   constructor(deps: AdminRpcDeps) {
     this.#deps = deps;
     this.rpc = new AdminRpc(deps);
-    this.members = new Members(this.rpc, deps.usesTls);
+    this.members = new Members(this.rpc, deps.usesTls, () => this.endpoints);
     this.auth = new Auth(this.rpc);
     this.users = new Users(this.rpc);
     this.roles = new Roles(this.rpc);

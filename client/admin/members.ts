@@ -7,6 +7,9 @@ import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc, checkAdminOpt
 import { clusterService, maintenanceService } from './services.js';
 import { parseId } from './values.js';
 
+/** Time limit of the check whether an address leads to the leader. */
+const PROBE_MS = 2_000;
+
 /** A server of the cluster. */
 export interface Member {
   /** 16 hexadecimal digits. */
@@ -22,11 +25,13 @@ export interface Member {
 export class Members {
   readonly #rpc: AdminRpc;
   readonly #usesTls: boolean;
+  readonly #endpoints: () => readonly string[];
 
   /** @internal Use `admin.members`. */
-  constructor(rpc: AdminRpc, usesTls = false) {
+  constructor(rpc: AdminRpc, usesTls = false, endpoints = (): readonly string[] => []) {
     this.#rpc = rpc;
     this.#usesTls = usesTls;
+    this.#endpoints = endpoints;
   }
 
   /** Lists the members. The default `consistency`, `serializable`, needs no leader but may be stale. */
@@ -84,8 +89,8 @@ export class Members {
 
   /**
    * Transfers the leadership to a member. Returns false if that member was the leader already. The request goes to the
-   * current leader at its advertised client URL. `timeout` applies to each of the up to three RPCs. If the leader
-   * advertises only Unix sockets, set `endpoint` to the leader's socket.
+   * current leader at its advertised client URL or, if that is unreachable, at one of the client's endpoints.
+   * `timeout` applies to each RPC.
    *
    * @throws NO_LEADER, BAD_TRANSFEREE if the member is not a voter, or TRANSFER_TIMEOUT.
    */
@@ -98,7 +103,17 @@ export class Members {
     const urls = leader?.clientUrls ?? [];
     // While TLS is being enabled, a member advertises both schemes.
     const matching = urls.filter((url) => /^https:/i.test(url) === this.#usesTls);
-    const address = [...matching, ...urls].map(addressOf).find((found) => found !== undefined) ?? endpoint;
+    const advertised = [...matching, ...urls].map(addressOf).find((found) => found !== undefined) ?? endpoint;
+    const findLeader = async (candidate: string): Promise<string> => {
+      const probe = { ...options, endpoint: candidate, timeout: Math.min(options.timeout ?? PROBE_MS, PROBE_MS) };
+      const { header } = (await this.#rpc.read(await maintenanceService(), 'status', {}, probe)).response;
+      if (header?.memberId === response.leader && header.clusterId === response.header?.clusterId) return candidate;
+      throw new QuorateError('NO_LEADER', { member: candidate });
+    };
+    // The advertised address comes first, because an endpoint may be a load balancer.
+    const address = await findLeader(advertised)
+      .catch(() => Promise.any([...new Set([endpoint, ...this.#endpoints()])].map(findLeader)))
+      .catch(() => advertised);
     await this.#rpc.write(await maintenanceService(), 'moveLeader', { targetID }, { ...options, endpoint: address });
     return true;
   }

@@ -1,7 +1,7 @@
 /** The `health`, `alarms`, `compact` and `hashes` commands. */
 import type { Alarm } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { allAddresses } from '../inspect/members.js';
+import { requiredAddresses } from '../inspect/members.js';
 import { wholeNumber } from '../core/options.js';
 import { toFailure } from '../core/failure.js';
 import { formatDuration } from '../core/duration.js';
@@ -13,7 +13,7 @@ const HEALTH_KEY = Buffer.from('health');
 /** Checks that each endpoint can serve a linearizable read, which requires a quorum. */
 export const health: Command = async ({ opts, cluster }) => {
   const { admin } = await cluster();
-  const addresses = opts.has('cluster') ? await allAddresses(await cluster()) : admin.endpoints;
+  const addresses = opts.has('cluster') ? await requiredAddresses(await cluster()) : admin.endpoints;
   const rows = await Promise.all(
     addresses.map(async (member) => {
       const startedAt = performance.now();
@@ -64,7 +64,7 @@ export const compact: Command = async ({ args, opts, cluster }) => {
 /** Compares the members' history hashes at the highest revision that all of them have applied. */
 export const hashes: Command = async ({ cluster }) => {
   const { admin } = await cluster();
-  const addresses = await allAddresses(await cluster());
+  const addresses = await requiredAddresses(await cluster());
   const states = await Promise.all(addresses.map((endpoint) => admin.maintenance.status({ endpoint })));
   const revision = Math.min(...states.map(({ header }) => header.revision));
   const rows = await Promise.all(

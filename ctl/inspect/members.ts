@@ -41,6 +41,31 @@ export async function allAddresses({ admin, target }: ClusterAccess): Promise<re
   return [...new Set([...admin.endpoints, ...members.flatMap((member) => addressesToDial(member, target))])];
 }
 
+/**
+ * Like `allAddresses`, for commands that need a response from every address. Omits an unreachable advertised address if
+ * its member responds at a configured endpoint, as through a port that a container publishes.
+ */
+export async function requiredAddresses({ admin, target }: ClusterAccess): Promise<readonly string[]> {
+  const given = admin.endpoints;
+  const members = await admin.members.list().catch(() => []);
+  const others = members
+    .flatMap((member) => addressesToDial(member, target).map((address) => ({ id: member.id, address })))
+    .filter(({ address }) => !given.includes(address));
+  if (others.length === 0) return given;
+  const idAt = (endpoint: string): Promise<string | undefined> =>
+    admin.maintenance.status({ endpoint, timeout: target.memberTimeoutMs }).then(
+      ({ header }) => header.memberId,
+      () => undefined,
+    );
+  const reached = await Promise.all(given.map(idAt));
+  const required = await Promise.all(
+    others.map(async ({ id, address }) =>
+      reached.includes(id) && (await idAt(address)) === undefined ? [] : [address],
+    ),
+  );
+  return [...new Set([...given, ...required.flat()])];
+}
+
 /** Finds a member by ID or name. Throws Failure if none or several match. */
 export function findMember(text: string, members: readonly Member[]): Member {
   const id = text.toLowerCase().replace(/^0x/, '').padStart(16, '0');

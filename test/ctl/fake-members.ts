@@ -9,7 +9,7 @@ import {
   type MemberRemoveResponse,
 } from '@quorate/proto/etcd/cluster.js';
 import { KVService, RangeResponse } from '@quorate/proto/etcd/kv.js';
-import { MaintenanceService, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
+import { HashKVResponse, MaintenanceService, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
 import { CoordinationService, GrantDescribeResponse, type GrantQueue } from '@quorate/proto/quorate/v1/coordination.js';
 import {
   ClusterEvent,
@@ -39,6 +39,8 @@ export interface FakeMember {
   readonly isCurrent?: boolean;
   /** Client URLs that the member advertises before its real one. */
   readonly otherUrls?: readonly string[];
+  /** The member advertises a port that refuses connections instead of its real one. */
+  readonly isBehindNat?: boolean;
   /** The member's port refuses connections. */
   readonly isDown?: boolean;
   /** The member returns UNIMPLEMENTED for Quorate's own services. */
@@ -79,14 +81,16 @@ export class FakeMembers {
         isLearner = false,
         isDown = false,
         isBalancer = false,
+        isBehindNat = false,
         otherUrls = [],
       } = fakes[place] as FakeMember;
       // The kernel could give a closed ephemeral port to the next server.
       const port = await (isDown ? freePort() : bind(server));
       const address = `127.0.0.1:${port}`;
       addresses.push(address);
+      const advertised = isBehindNat ? `127.0.0.1:${await freePort()}` : address;
       if (!isBalancer)
-        members.push({ ID: id, name, peerURLs: [], clientURLs: [...otherUrls, `http://${address}`], isLearner });
+        members.push({ ID: id, name, peerURLs: [], clientURLs: [...otherUrls, `http://${advertised}`], isLearner });
     }
     return new FakeMembers(servers, addresses);
   }
@@ -130,7 +134,8 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
   if (fake.isCurrent === true)
     server.addService(KVService, { range: answer(() => RangeResponse.fromPartial({ header })) });
   server.addService(MaintenanceService, {
-    moveLeader: answer(() => ({ header })),
+    moveLeader: fake.id === leader ? answer(() => ({ header })) : unknown,
+    hashKv: answer(() => HashKVResponse.fromPartial({ header })),
     status: answer(() =>
       StatusResponse.fromPartial({
         header,

@@ -39,3 +39,18 @@ it.each(['members lead b', 'health --cluster'])('quoratectl %s dials the URLs of
   const environment = { QUORATE_ENDPOINTS: members.addresses[1] ?? '' };
   expect(await runCtl(command.split(' '), { environment })).toMatchObject({ code: 0, errors: '' });
 });
+
+it.each(['members lead b', 'health --cluster', 'hashes'])(
+  'quoratectl %s uses the given endpoints if the advertised ones are unreachable',
+  async (command) => {
+    const both = { isCurrent: true, isBehindNat: true };
+    members = await FakeMembers.start([
+      { id: 0xan, name: 'a', ...both },
+      { id: 0xbn, name: 'b', ...both },
+    ]);
+    const [leader, follower] = members.addresses;
+    const run = (endpoints = '') => runCtl(command.split(' '), { environment: { QUORATE_ENDPOINTS: endpoints } });
+    expect(await run(`${follower},${leader}`)).toMatchObject({ code: 0 });
+    expect((await run(follower)).code).not.toBe(0);
+  },
+);
