@@ -12,12 +12,13 @@ x-member: &member
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck:
+    # Podman 4.3 splits the arguments at spaces.
     test:
       [
         CMD,
         node,
         -e,
-        "fetch('http://127.0.0.1:2381/readyz?exclude=data_corruption').then((answer) => process.exit(answer.ok ? 0 : 1))",
+        "fetch('http://127.0.0.1:2381/readyz?exclude=data_corruption').then((answer)=>process.exit(answer.ok?0:1))",
       ]
     interval: 30s
     start_period: 60s

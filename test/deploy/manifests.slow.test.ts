@@ -178,6 +178,11 @@ it('compose.yaml builds the image in exactly one service, and never pulls it fro
   for (const service of services) expect(service).toMatchObject({ image: 'quorate:0.8.0', pull_policy: 'never' });
 });
 
+it('compose.yaml has no space in its health check, because Podman 4.3 splits arguments there', async () => {
+  const { services } = parse(await read('compose.yaml'), { merge: true });
+  expect(services['quorate-0'].healthcheck.test.join('')).toMatch(/^\S+readyz\S+$/);
+});
+
 it('the systemd unit waits indefinitely for sd_notify readiness, and accepts it from a child process', async () => {
   const unit = await read('systemd/quorate.service');
   for (const line of ['Type=notify', 'NotifyAccess=all', 'TimeoutStartSec=infinity']) {
