@@ -73,7 +73,8 @@ export async function buildServices(
     clock,
     logger,
   });
-  const peerLevels = config.dataDir === ':memory:' ? undefined : await openPeerLevels(config.dataDir, loaded, logger);
+  const peerLevels =
+    config.dataDir === ':memory:' ? undefined : await openPeerLevels(config.dataDir, loaded, logger, bootstrapDisks);
   const { transport, removed } = peers;
   peerPort.close();
   await transport.listen();

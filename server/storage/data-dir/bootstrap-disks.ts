@@ -46,6 +46,21 @@ export function seedsClusterId(bootstrapDisks: BootstrapDisks): boolean {
   return bootstrapDisks.size > 0 && [...bootstrapDisks.values()].every((disk) => disk.startsWith(SEED_MARK));
 }
 
+/** Returns the part of a disk ID that states its member's feature level. Older releases take it as part of the name. */
+export function levelMark(level: number): string {
+  return `+level${level}`;
+}
+
+/** Returns the feature level that each initial member supported at bootstrap, if its disk ID states one. */
+export function bootstrapLevels(bootstrapDisks: BootstrapDisks): ReadonlyMap<NodeId, number> {
+  const levels = new Map<NodeId, number>();
+  for (const [id, disk] of bootstrapDisks) {
+    const digits = /\+level(\d{1,9})/.exec(disk)?.[1];
+    if (digits !== undefined) levels.set(id, Number(digits));
+  }
+  return levels;
+}
+
 /** Returns a disk ID that consists of the unique `name`, the member's `--small-revisions` and the creation time. */
 export function datedDisk(name: string, createdMs: number, smallRevisions = false): string {
   return `${name}${smallRevisions ? SMALL_MARK : ''}@${Math.max(0, createdMs)}`;

@@ -5,22 +5,26 @@
 import { join } from 'node:path';
 import type { Logger } from '../../lib/logger.js';
 import type { LoadedMember } from '../member-store.js';
+import { type BootstrapDisks, bootstrapLevels } from './bootstrap-disks.js';
 import { CacheFile } from './cache-file.js';
 
 /** A hexadecimal member ID and its level. */
 const LINE = /^([0-9a-f]{1,16}) (\d{1,9})\n/gm;
 
+/** The first boot starts with the levels in `bootstrapDisks`, so that a new cluster need not wait for a late member. */
 export async function openPeerLevels(
   dataDir: string,
   { clusterId, boot }: Pick<LoadedMember, 'clusterId' | 'boot'>,
   logger: Logger,
+  bootstrapDisks: BootstrapDisks = new Map(),
 ): Promise<{ get(peer: bigint): number | undefined; set(peer: bigint, level: number): unknown }> {
   const file = new CacheFile(join(dataDir, 'peer-levels'), 'the feature levels of the peers', logger);
   const heading = (count: number): string => `cluster ${clusterId.toString(16)} boot ${count}\n`;
   const text = await file.read();
   const lines = text.startsWith(heading(boot - 1)) ? [...text.matchAll(LINE)] : [];
   const levels = new Map(lines.map(([, id, level]) => [BigInt(`0x${id}`), Number(level)]));
+  if (boot === 1) for (const [id, level] of bootstrapLevels(bootstrapDisks)) levels.set(id, level);
   const save = () => file.save(heading(boot) + [...levels].map(([id, at]) => `${id.toString(16)} ${at}\n`).join(''));
-  if (text !== '') await save();
+  if (text !== '' || levels.size > 0) await save();
   return { get: (peer) => levels.get(peer), set: (peer, level) => (levels.set(peer, level), save()) };
 }

@@ -30,6 +30,21 @@ describe('the file peer-levels', () => {
     expect((await open(2, 0xdn)).get(0xan)).toBeUndefined();
   });
 
+  it('takes the levels in the disk IDs at the first boot only, and stores them', async () => {
+    const disks = new Map([
+      [0xan, 'seed-1f+level8+small@17'],
+      [0xbn, 'seed-2e@17'],
+    ]);
+    const levelsAt = async (boot: number) => {
+      const levels = await openPeerLevels(folder, { clusterId: 0xdn, boot }, silentLogger, disks);
+      return [levels.get(0xan), levels.get(0xbn)];
+    };
+    await rm(join(folder, 'peer-levels'));
+    expect(await levelsAt(1)).toEqual([8, undefined]);
+    expect(await levelsAt(2)).toEqual([8, undefined]);
+    expect(await levelsAt(4)).toEqual([undefined, undefined]);
+  });
+
   it('yields no level from a truncated line', async () => {
     await writeFile(join(folder, 'peer-levels'), 'cluster c boot 1\na 7\nb 1');
     const levels = await open(2);
