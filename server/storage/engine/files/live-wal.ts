@@ -48,7 +48,7 @@ export class LiveWal {
   async #findSuccessor(): Promise<boolean> {
     const previous = this.#known?.number ?? -1;
     const { logs } = await this.#folder.names();
-    const number = Math.max(...logs.keys());
+    const number = [...logs.keys()].reduce((a, b) => Math.max(a, b), previous);
     const name = logs.get(number);
     if (name === undefined || number <= previous) return false;
     const path = join(this.#folder.path, name);
