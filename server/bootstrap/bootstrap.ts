@@ -6,6 +6,7 @@ import { type DiscoveryDeps, discoverOnce, withDiscovered } from './dns-discover
 import { guardIdentity } from './guarded-identity.js';
 import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster } from './join.js';
+import { type LaterDeps, LaterMembers } from './later-members.js';
 import { bootstrappedId } from './rules/bootstrap-rules.js';
 import type { Joined } from './rules/join-rules.js';
 import { type RestoredDeps, settleRestore } from './restored-cluster.js';
@@ -25,7 +26,7 @@ import type { OpenMemberStoreOptions } from '../storage/open-member-store.js';
 
 export type InitialState = Pick<OpenMemberStoreOptions, 'identity' | 'bootstrap'>;
 
-interface BeginDeps extends PeerDeps {
+interface BeginDeps extends PeerDeps, LaterDeps {
   /** Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -67,10 +68,11 @@ async function begin(
     const isOwn = stored.memberId === config.memberId;
     return initialStateOf(config, stored.bootstrapDisks, isOwn ? stored.clusterId : undefined);
   }
+  const later = config.initialClusterState === 'new' ? new LaterMembers(config, deps) : undefined;
   for (;;) {
     let callers: readonly string[] = [];
-    if (config.initialClusterState === 'new') {
-      const agreed = await agreeOnBootstrap({ ...deps, config, engine, identityFile });
+    if (later !== undefined) {
+      const agreed = await agreeOnBootstrap({ ...deps, config, engine, identityFile, later });
       if (agreed.kind === 'bootstrapped') {
         const { bootstrapDisks } = agreed;
         return isSingle
@@ -80,7 +82,7 @@ async function begin(
       logLostData(config, deps.logger);
       ({ callers } = agreed);
     }
-    const joined = await joinCluster(config, deps, callers, () => identityFile.read());
+    const joined = await joinCluster(config, { ...deps, later }, callers, () => identityFile.read());
     if (joined === undefined) continue;
     await writeIdentity(identityFile, foundingIdentity(joined.identity, engine, new Map(), joined.guard));
     return joinedState(joined);

@@ -4,6 +4,8 @@ import { messageOf } from '../lib/quorate-error.js';
 import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
+import type { LaterMembers } from './later-members.js';
+import { WAITING_TO_JOIN } from './rules/data-holders.js';
 import { decide } from './rules/decide.js';
 import { type JoinDecision, type Joined, unstartedMembers } from './rules/join-rules.js';
 import { StartupWait, podAdvice } from './startup-wait.js';
@@ -11,7 +13,11 @@ import { StartupWait, podAdvice } from './startup-wait.js';
 const ADVICE =
   'waiting to join: add this member with `etcdctl member add`, after `member remove` if it is still listed';
 const RETRY_MS = 500;
-const WAITING_TO_JOIN = 'is waiting to join a cluster';
+
+export interface JoinDeps extends PeerDeps {
+  /** Set if the member may go back to bootstrapping, and must then know where it has seen data. */
+  readonly later?: LaterMembers | undefined;
+}
 
 /**
  * Polls the members of `initial-cluster` and `extraPeerUrls` until one lists an unstarted member with this member's
@@ -21,7 +27,7 @@ const WAITING_TO_JOIN = 'is waiting to join a cluster';
  */
 export async function joinCluster(
   config: ServerConfig,
-  deps: PeerDeps,
+  deps: JoinDeps,
   extraPeerUrls: readonly string[] = [],
   beforePoll?: () => Promise<unknown>,
 ): Promise<Joined | undefined> {
@@ -38,18 +44,18 @@ export async function joinCluster(
     deps,
     ({ hasPendingRestore }) => (isLaterPod || hasPendingRestore ? nothing : WAITING_TO_JOIN),
     untilIn,
+    (hello) => deps.later?.onCaller(hello.peerUrls),
   );
 }
 
 async function pollUntilAdded(
   config: ServerConfig,
-  { certificates, logger, signal }: PeerDeps,
+  { certificates, logger, signal, later }: JoinDeps,
   extraPeerUrls: readonly string[],
   beforePoll: (() => Promise<unknown>) | undefined,
 ): Promise<Joined | undefined> {
   const others = config.initialCluster.filter(({ id }) => id !== config.memberId);
   const named = [...others.flatMap(({ peerUrls }) => peerUrls), ...config.laterPeerUrls.map(({ url }) => url)];
-  const urls = [...named, ...extraPeerUrls];
   const own = config.initialAdvertisePeerUrls.map(({ url }) => url);
   const described = async (url: string): Promise<Description> =>
     decodeDescription(await fetchDescription({ url, certificates }));
@@ -61,10 +67,11 @@ async function pollUntilAdded(
     const reasons: string[] = [];
     const descriptions: Description[] = [];
     const decideOn = (offer?: Description): JoinDecision => decide({ kind: 'joining', ...flags, offer, descriptions });
-    for (const url of urls) {
+    for (const url of new Set([...named, ...extraPeerUrls, ...(later?.holderUrls ?? [])])) {
       try {
         let description = await described(url);
         descriptions.push(description);
+        later?.record({ peerUrls: [url], response: description });
         // That peer has not bootstrapped or joined a cluster yet.
         if (description.members.length === 0) throw new Error('has no data yet');
         if (config.joinsByItself) {
@@ -84,7 +91,11 @@ async function pollUntilAdded(
       }
     }
     if (decideOn().kind === 'bootstrap') return undefined;
-    const advice = podAdvice(config.joinsByItself && descriptions.length === 0, reasons);
+    const hasLeader = descriptions.some((description) => description.hasLeader === true);
+    const advice = {
+      ...podAdvice(config.joinsByItself && descriptions.length === 0, reasons),
+      ...(!hasLeader && later?.advice()),
+    };
     await wait.pause(() =>
       logger.warn(config.joinsByItself ? 'waiting to join the cluster' : ADVICE, { peerUrls: own, reasons, ...advice }),
     );

@@ -1,50 +1,120 @@
 /**
- * Before the initial members bootstrap a new cluster, checks for members that were added to a previous cluster after
- * its bootstrap. They may still have its data when all initial members have lost theirs. Such a member responds only
- * after loading its state, so startup waits for each one whose host name exists in DNS.
+ * Searches for members that joined after an earlier bootstrap, and may still have the data when all initial members
+ * have lost theirs: the later pods of a StatefulSet, and the peers that dial this member. The findings are not stored,
+ * so an operator can discard them with a restart.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
+import type { ServerConfig } from '../config/config.js';
+import { shareAddress } from '../lib/endpoint-url.js';
+import type { ReadScale } from '../membership/stateful-set.js';
 import { systemErrorCode } from '../storage/files.js';
-import { fetchDescriptionFrom } from './cluster-info.js';
-import type { EndpointUrl } from '../lib/endpoint-url.js';
-import type { Description } from '../storage/codec/description.js';
 import type { Certificates } from '../tls/certificates.js';
+import { fetchDescriptionFrom } from './cluster-info.js';
+import { PeerProbes } from './peer-probes.js';
+import type { Survey } from './rules/bootstrap-rules.js';
+import {
+  type DataHolder,
+  type Observer,
+  type Sighting,
+  WAITING_TO_JOIN,
+  withoutSurplusPods,
+  withSighting,
+} from './rules/data-holders.js';
 
 /**
- * How long bootstrap waits for a possible former member whose host name resolves but does not respond. The wait is
+ * How long bootstrap waits for a peer that exists but has never responded, as while it loads its state. The wait is
  * limited because its pod may never start, or the host may not be a member at all.
  */
 const SILENT_MAX_MS = 60_000;
+/** Any program can dial the peer port, and a single holder already prevents the bootstrap. */
+const HOLDERS_MAX = 32;
+const SCALE_INTERVAL_MS = 2_000;
+const ADVICE =
+  'this member does not bootstrap, because the members in dataAt have data of its cluster. To keep the data, start them and, if they have no quorum, recover one with --force-new-cluster. To start an empty cluster instead, stop them, delete their data, and restart the waiting members';
 
-export interface LaterResponses {
-  readonly descriptions: readonly Description[];
-  /** One error message for each host that exists but has not responded yet. */
-  readonly reasons: readonly string[];
+type LaterConfig = Pick<ServerConfig, 'name' | 'initialAdvertisePeerUrls' | 'laterPeerUrls' | 'joinsByItself'>;
+
+export interface LaterDeps {
+  readonly certificates: Certificates | undefined;
+  readonly readScale?: ReadScale;
 }
 
 export class LaterMembers {
-  readonly #urls: readonly EndpointUrl[];
-  readonly #certificates: Certificates | undefined;
+  readonly #config: LaterConfig;
+  readonly #deps: LaterDeps;
+  readonly #observer: Observer;
+  readonly #callers: PeerProbes;
+  #holders: readonly DataHolder[] = [];
   #silentSince: number | undefined;
+  #scaleReadAt = -Infinity;
 
-  constructor(urls: readonly EndpointUrl[], certificates: Certificates | undefined) {
-    this.#urls = urls;
-    this.#certificates = certificates;
+  constructor(config: LaterConfig, deps: LaterDeps) {
+    this.#config = config;
+    this.#deps = deps;
+    this.#observer = {
+      name: config.name,
+      peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url),
+      laterUrls: config.laterPeerUrls.map(({ url }) => url),
+    };
+    this.#callers = new PeerProbes([], deps.certificates, (sighting) => this.record(sighting));
   }
 
-  async poll(): Promise<LaterResponses> {
-    const descriptions: Description[] = [];
-    const reasons: string[] = [];
-    const poll = async ({ url, host }: EndpointUrl): Promise<void> => {
-      const answer = await fetchDescriptionFrom([url], this.#certificates);
-      if (typeof answer === 'object') descriptions.push(answer);
-      else if (await hostExists(host)) reasons.push(`${url}: ${answer}`);
-    };
-    await Promise.all(this.#urls.map(poll));
-    if (reasons.length === 0) return { descriptions, reasons };
-    this.#silentSince ??= performance.now();
-    return { descriptions, reasons: performance.now() - this.#silentSince < SILENT_MAX_MS ? reasons : [] };
+  /** The URLs of the peers on which this member has seen its cluster's data. */
+  get holderUrls(): readonly string[] {
+    return this.#holders.flatMap(({ peerUrls }) => peerUrls);
+  }
+
+  /** Returns the log fields that explain why this member does not bootstrap. */
+  advice(): { readonly dataAt?: readonly string[]; readonly advice?: string } {
+    return this.#holders.length === 0 ? {} : { dataAt: this.holderUrls, advice: ADVICE };
+  }
+
+  /** Probes the peer that advertised `peerUrls` in a handshake. */
+  onCaller(peerUrls: readonly string[]): void {
+    this.#callers.onCaller(peerUrls);
+  }
+
+  record(sighting: Sighting): void {
+    this.#holders = withSighting(this.#holders, this.#observer, sighting).slice(0, HOLDERS_MAX);
+  }
+
+  /** Gives silent peers their full time again, for a new attempt to bootstrap. */
+  resetTimeout(): void {
+    this.#silentSince = undefined;
+  }
+
+  /** Polls the later pods, the callers and the known holders once. */
+  async survey(): Promise<Survey> {
+    const pending: string[] = [];
+    const pods = this.#config.laterPeerUrls.map(async ({ url, host }) => {
+      const response = await this.#poll([url]);
+      if (typeof response === 'string' && (await hostExists(host))) pending.push(`${url}: ${response}`);
+    });
+    const others = this.#holders.filter(({ peerUrls }) => !shareAddress(peerUrls, this.#observer.laterUrls));
+    await Promise.all([...pods, ...others.map(({ peerUrls }) => this.#poll(peerUrls)), this.#callers.probeAll()]);
+    for (const { peerUrls, response } of this.#callers.callerResults())
+      if (typeof response === 'string' && !response.includes(WAITING_TO_JOIN))
+        pending.push(`${peerUrls.join()}: has dialed this member: ${response}`);
+    await this.#dropSurplusPods();
+    const now = performance.now();
+    this.#silentSince = pending.length === 0 ? undefined : (this.#silentSince ?? now);
+    return { holders: this.#holders, pending: now - (this.#silentSince ?? now) < SILENT_MAX_MS ? pending : [] };
+  }
+
+  async #poll(peerUrls: readonly string[]): Promise<Sighting['response']> {
+    const response = await fetchDescriptionFrom(peerUrls, this.#deps.certificates);
+    this.record({ peerUrls, response });
+    return response;
+  }
+
+  async #dropSurplusPods(): Promise<void> {
+    const isNeeded = this.#config.joinsByItself && this.#holders.some(({ state }) => state === 'silent');
+    if (!isNeeded || performance.now() - this.#scaleReadAt < SCALE_INTERVAL_MS) return;
+    this.#scaleReadAt = performance.now();
+    // Without access to the StatefulSet, any pod may return.
+    const scale = await this.#deps.readScale?.().catch(() => undefined);
+    if (scale !== undefined) this.#holders = withoutSurplusPods(this.#holders, this.#observer, scale);
   }
 }
 

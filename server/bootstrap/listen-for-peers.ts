@@ -13,7 +13,7 @@ export interface ListenDeps extends PeerDeps {
 }
 
 /** How long to listen for peers. They redial an unreachable member every 150 ms, and a busy peer may be late. */
-const LISTEN_MS = 800;
+export const LISTEN_MS = 800;
 /** The limit of the distinct URLs that are kept from handshakes. */
 const URLS_MAX = CALLERS_MAX * CALLER_URLS_MAX;
 

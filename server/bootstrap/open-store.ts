@@ -33,11 +33,11 @@ interface OpenedDisk {
 }
 
 export async function openStore(config: ServerConfig, context: StartContext): Promise<OpenedStore> {
-  const { certificates, peerPort, resolveSrv, signal, clock, logger, stats, diskCalls, diskSpace } = context;
+  const { certificates, peerPort, resolveSrv, readScale, signal, clock, logger, stats, diskCalls, diskSpace } = context;
   const isInMemory = config.dataDir === ':memory:';
   const disk = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
   const { engine, identityFile, discardData } = disk;
-  const deps = { certificates: certificates.peer, peerPort, resolveSrv, discardData, signal, clock, logger };
+  const deps = { certificates: certificates.peer, peerPort, resolveSrv, readScale, discardData, signal, clock, logger };
   const { identity, bootstrap } = await bootstrapOrJoin(config, engine.name, identityFile, deps);
   const corruption = createDeferred<Error>();
   const store = await openMemberStore({

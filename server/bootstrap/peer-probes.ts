@@ -4,6 +4,7 @@ import type { Description } from '../storage/codec/description.js';
 import type { NamedPeer } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 import { fetchDescriptionFrom } from './cluster-info.js';
+import type { Sighting } from './rules/data-holders.js';
 import type { GuardedMember } from './rules/guard-rules.js';
 import type { DescribedPeer } from './rules/other-clusters.js';
 
@@ -25,10 +26,14 @@ interface Target extends NamedPeer {
 export class PeerProbes {
   #named: readonly Target[];
   readonly #certificates: Certificates | undefined;
-  readonly #onResponse: (() => void) | undefined;
+  readonly #onResponse: ((sighting: Sighting) => void) | undefined;
   #callers: Target[] = [];
 
-  constructor(named: readonly NamedPeer[], certificates: Certificates | undefined, onResponse?: () => void) {
+  constructor(
+    named: readonly NamedPeer[],
+    certificates: Certificates | undefined,
+    onResponse?: (sighting: Sighting) => void,
+  ) {
     this.#named = named.map((peer) => ({ ...peer }));
     this.#certificates = certificates;
     this.#onResponse = onResponse;
@@ -39,6 +44,11 @@ export class PeerProbes {
     const described = ({ name, peerUrls, response }: Target): readonly DescribedPeer[] =>
       typeof response === 'object' ? [{ name, peerUrls, description: response }] : [];
     return { named: this.#named.flatMap(described), callers: this.#callers.flatMap(described) };
+  }
+
+  /** Returns the result of the latest probe of each caller. */
+  callerResults(): readonly Sighting[] {
+    return this.#callers.map(({ peerUrls, response = 'no response yet' }) => ({ peerUrls, response }));
   }
 
   /** Returns the name and the error of each named peer whose latest probe failed. */
@@ -78,7 +88,7 @@ export class PeerProbes {
       target.response = await fetchDescriptionFrom(target.peerUrls, this.#certificates);
       target.probedAt = performance.now();
       target.probe = undefined;
-      this.#onResponse?.();
+      this.#onResponse?.({ peerUrls: target.peerUrls, response: target.response });
     };
     return (target.probe ??= probe());
   }

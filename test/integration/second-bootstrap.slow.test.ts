@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { Client as EtcdClient, credentials } from '@grpc/grpc-js';
 import { afterEach, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
@@ -21,6 +22,8 @@ let lines: string[] = [];
 /** The data directory of the member `late`, or undefined to keep its data in memory. */
 let folder: string | undefined;
 let withSmallRevisions: readonly string[] = [];
+let replicas = 5;
+const readScale = () => Promise.resolve({ firstNumber: 0, replicas, isDeleted: false });
 
 afterEach(async () => {
   await Promise.all(clients.splice(0).map((client) => client.close({ timeout: 1_000 })));
@@ -33,6 +36,7 @@ async function place(...names: readonly string[]): Promise<void> {
   const ports = await Promise.all(names.map(() => freePort()));
   urls = Object.fromEntries(names.map((name, at) => [name, `http://127.0.0.1:${ports[at]}`]));
   lines = [];
+  replicas = 5;
   withSmallRevisions = [];
 }
 
@@ -55,11 +59,17 @@ function start(
     'initial-cluster': [...new Set([...initial, name])].map((each) => `${each}=${urls[each]}`).join(),
     'initial-cluster-state': initial.includes(name) ? 'new' : 'existing',
   });
-  const log = (text: string): number => lines.push(`${name}: ${text}`);
+  const log = (text: string, fields = {}): number => lines.push(`${name}: ${text} ${inspect(fields)}`);
   const logger = { ...silentLogger, info: log, warn: log, error: log };
-  const laterPeerUrls = ['late', 'later'].flatMap((each) => urls[each] ?? []).map(parseEndpointUrl);
+  const laterPeerUrls = Object.keys(urls)
+    .filter((each) => joinsByItself && each.startsWith('late'))
+    .flatMap((each) => urls[each] ?? [])
+    .map(parseEndpointUrl);
   const smallRevisions = withSmallRevisions.includes(name);
-  const server = startServer({ ...config, joinsByItself, laterPeerUrls, smallRevisions }, { logger, signal });
+  const server = startServer(
+    { ...config, joinsByItself, laterPeerUrls, smallRevisions },
+    { logger, signal, readScale },
+  );
   running.set(name, server);
   return server;
 }
@@ -155,22 +165,40 @@ it('three members that all lose their disks bootstrap a new cluster, even if one
   await (await clientOf(first)).kv.put('k', 'v');
 });
 
-it('three initial members that lost their disks do not bootstrap a new cluster while a fourth member has the data', async () => {
-  await place('a', 'b', 'c', 'late', 'later');
-  const three = await Promise.all([start('a'), start('b'), start('c')]);
-  const [late, later] = [await start('late'), await start('later')];
-  await untilVoting(late, three[0]);
-  await untilVoting(later, three[0]);
-  await stop('a', 'b', 'c');
-  const emptied = ['a', 'b', 'c'].map((name) => start(name));
-  // One member that detects the existing cluster is enough, because the other two wait for it.
-  await expect.poll(() => lines.some((line) => line.includes('its data directory is empty'))).toBe(true);
+const INITIAL = ['a', 'b', 'c'];
+const untilLogged = (text: string): Promise<void> =>
+  expect.poll(() => lines.join('\n'), { timeout: 30_000 }).toContain(text);
+
+/** Restarts the initial members empty beside a fourth member with data, stops that member, and expects them to wait. */
+async function loseInitialDisks(arePods: boolean, signal?: AbortSignal): Promise<Promise<RunningServer>[]> {
+  await place(...INITIAL, 'late-3');
+  const [first] = await Promise.all([start('a'), start('b'), start('c')]);
+  const late = await start('late-3');
+  await untilVoting(late, first);
+  await stop(...INITIAL);
+  const emptied = INITIAL.map((name) => start(name, arePods, undefined, signal));
+  await untilLogged('its data directory is empty');
+  await stop('late-3');
+  await untilLogged("had this cluster's data, and no longer responds");
+  await untilLogged('restart the waiting members');
   expect(await Promise.race([...emptied, Promise.resolve('still waiting')])).toBe('still waiting');
-  await Promise.all([late.stop(), later.stop()]);
-  running.delete('late');
-  running.delete('later');
-  // No member of the old cluster is left, so the bootstrap proceeds.
-  await Promise.all(emptied);
+  return emptied;
+}
+
+it.each([
+  ['the pod that had the data returns empty', () => start('late-3')],
+  ['the StatefulSet no longer has the pod that had the data', async () => (replicas = 3)],
+])('initial pods that lost their disks bootstrap only when %s', async (_, release) => {
+  const emptied = await loseInitialDisks(true);
+  await Promise.all([release(), ...emptied]);
+});
+
+it('static members that lost their disks and were dialed by an added member bootstrap only after a restart', async () => {
+  const stopping = new AbortController();
+  const emptied = await loseInitialDisks(false, stopping.signal);
+  stopping.abort();
+  await Promise.allSettled(emptied);
+  await Promise.all(INITIAL.map((name) => start(name, false)));
 });
 
 it("three initial members that lost their disks delay a new bootstrap while a fourth member's pod does not respond", async () => {

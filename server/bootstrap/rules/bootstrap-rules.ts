@@ -16,12 +16,13 @@ import {
   seedsClusterId,
 } from '../../storage/data-dir/bootstrap-disks.js';
 import { isRestoreId, type MemberIdentity } from '../../storage/data-dir/identity.js';
+import type { DataHolder } from './data-holders.js';
 
 /**
  * The outcome of one round of polling the initial members.
  * - `bootstrapped`: a peer has already bootstrapped the cluster, together with this member's current disk.
  * - `ready`: no member has bootstrapped it, and all are about to.
- * - `lost`: a running cluster (possibly a restored one) knows this member, but not with this disk.
+ * - `lost`: a running cluster (possibly a restored one) is this member's, but does not know this disk.
  */
 export type Verdict =
   | { readonly kind: 'bootstrapped' | 'ready'; readonly bootstrapDisks: BootstrapDisks }
@@ -42,6 +43,14 @@ export interface Question extends MemberIdentity {
 export type Responses = ReadonlyMap<string, Description | string>;
 
 export const OTHER_CLUSTER = 'belongs to another cluster';
+const RESTORED = 'was restored from a backup, and has not started its cluster yet';
+
+/** The result of a search for the cluster's data beyond the initial members. */
+export interface Survey {
+  readonly holders: readonly DataHolder[];
+  /** One error message for each peer that exists and may have data, but has not responded yet. */
+  readonly pending: readonly string[];
+}
 
 export interface EmptyDisk {
   readonly kind: 'empty';
@@ -49,6 +58,11 @@ export interface EmptyDisk {
   /** The `reported` disk IDs of the previous round. Initially only this member's own. */
   readonly reported: BootstrapDisks;
   readonly responses: Responses;
+  /**
+   * Undefined if the search is incomplete. It must be older than `responses`, or it could find the cluster that the
+   * other initial members have just bootstrapped with this member.
+   */
+  readonly survey: Survey | undefined;
 }
 
 /** `reported` has the initial members' disk IDs that this member reports to its peers until the next round. */
@@ -59,14 +73,29 @@ export type BootstrapDecision = Verdict & { readonly reported: BootstrapDisks };
  * rounds report the same disk IDs. One round may mix responses from before and after a bootstrap; two equal rounds
  * prove that all members' disks were empty at the same moment.
  */
-export function decideBootstrap({ question, reported: before, responses }: EmptyDisk): BootstrapDecision {
-  const verdict = verdictOf(question, responses);
+export function decideBootstrap({ question, reported: before, responses, survey }: EmptyDisk): BootstrapDecision {
+  const initial = verdictOf(question, responses);
+  const verdict = initial.kind === 'ready' ? (obstacleIn(survey) ?? initial) : initial;
+  // Peers bootstrap only after this member has reported all disk IDs, so its obstacle stops them too.
   if (verdict.kind !== 'ready') return { ...verdict, reported: new Map([[question.memberId, question.disk]]) };
   const reported = verdict.bootstrapDisks;
   if (!areSameDisks(before, reported)) return { kind: 'wait', reasons: [], reported };
   const apart = disagreeingPeers(question, reported, responses);
   if (apart.length === 0) return { ...verdict, reported };
   return { kind: 'wait', reasons: apart.map(({ name }) => `${name}: has not reached all initial members`), reported };
+}
+
+/** Returns the verdict if the survey forbids a bootstrap although all initial members are empty. */
+function obstacleIn(survey: Survey | undefined): Verdict | undefined {
+  if (survey === undefined) return { kind: 'wait', reasons: [] };
+  const { holders, pending } = survey;
+  if (holders.some(({ state }) => state === 'running')) return { kind: 'lost' };
+  const held = holders.map(
+    ({ peerUrls, state }) =>
+      `${peerUrls.join()}: ${state === 'restored' ? RESTORED : "had this cluster's data, and no longer responds"}`,
+  );
+  const reasons = [...held, ...pending];
+  return reasons.length > 0 ? { kind: 'wait', reasons } : undefined;
 }
 
 /**
@@ -129,8 +158,7 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
 /** Returns why a peer that has no members takes no part in this member's bootstrap. */
 function whyNotBootstrapping({ bootstrapDisks }: Description): string {
   if (bootstrapDisks.size === 0) return 'is waiting to join a cluster, or is its only initial member';
-  if ([...bootstrapDisks.values()].some(isRestoreId))
-    return 'was restored from a backup, and has not started its cluster yet';
+  if ([...bootstrapDisks.values()].some(isRestoreId)) return RESTORED;
   return 'is about to bootstrap another cluster, with other members or another token';
 }
 
@@ -138,7 +166,7 @@ function whyNotBootstrapping({ bootstrapDisks }: Description): string {
  * Returns whether a peer's Describe response has this member's cluster ID, or lists this member by ID, name or peer
  * address. A restored cluster has new IDs, and an unstarted member has only a URL.
  */
-export function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Question): boolean {
+function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Question): boolean {
   const isThis = (member: MemberRecord): boolean =>
     member.name === name || member.id === memberId || shareAddress(member.peerUrls, peerUrls);
   return answer.clusterId === clusterId || answer.members.some(isThis);

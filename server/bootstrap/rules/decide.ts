@@ -2,6 +2,9 @@
  * Every decision about which cluster a member belongs to: bootstrap, join, restore, import, forced recovery, and
  * stopping after a removal or beside another cluster. The function is pure, so that test/verification/sim/bootstrap can
  * enumerate it. Its callers poll peers and write files.
+ *
+ * Invariant: an empty member that has seen its cluster's data elsewhere does not bootstrap. It joins or waits. Only the
+ * situation `empty` leads to a bootstrap, and data-holders.ts defines when data counts as seen and as gone.
  */
 import { type BootstrapDecision, decideBootstrap, type EmptyDisk } from './bootstrap-rules.js';
 import { decideGuard, type GuardDecision, type GuardedMember } from './guard-rules.js';

@@ -4,17 +4,32 @@ import { LaterMembers } from '../../../server/bootstrap/later-members.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { freePort } from '../../harness/ports.js';
 
+function withLaterPod(host: string, port: number): LaterMembers {
+  const laterPeerUrls = [endpointUrl(host, port, 'http')];
+  const config = { name: 'q-0', initialAdvertisePeerUrls: [], laterPeerUrls, joinsByItself: true };
+  return new LaterMembers(config, { certificates: undefined });
+}
+
 afterEach(() => vi.restoreAllMocks());
 
 it('bootstrap waits up to a minute for an unreachable pod whose DNS name resolves, since it may hold cluster data', async () => {
   const port = await freePort();
-  const named = new LaterMembers([endpointUrl('localhost', port, 'http')], undefined);
-  const { descriptions, reasons } = await named.poll();
-  expect(descriptions).toEqual([]);
-  expect(reasons).toEqual([expect.stringContaining(`http://localhost:${port}: `)]);
-  const now = performance.now();
-  vi.spyOn(performance, 'now').mockReturnValue(now + 60_000);
-  expect((await named.poll()).reasons).toEqual([]);
-  const address = new LaterMembers([endpointUrl('127.0.0.1', port, 'http')], undefined);
-  expect((await address.poll()).reasons).toEqual([]);
+  const named = withLaterPod('localhost', port);
+  expect(await named.survey()).toEqual({
+    holders: [],
+    pending: [expect.stringContaining(`http://localhost:${port}: `)],
+  });
+  vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
+  expect((await named.survey()).pending).toEqual([]);
+  expect((await withLaterPod('127.0.0.1', port).survey()).pending).toEqual([]);
+});
+
+it('bootstrap waits up to a minute for a peer that keeps dialing but returns no description', async () => {
+  const later = withLaterPod('127.0.0.1', await freePort());
+  const caller = [`http://127.0.0.1:${await freePort()}`];
+  later.onCaller(caller);
+  expect((await later.survey()).pending).toEqual([expect.stringContaining('has dialed this member')]);
+  vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
+  later.onCaller(caller);
+  expect(await later.survey()).toEqual({ holders: [], pending: [] });
 });

@@ -36,7 +36,7 @@ export function realRounds(question: Question): Rounds {
       return reported;
     },
     evaluate(responses) {
-      const decision = decide({ kind: 'empty', question, reported, responses });
+      const decision = decide({ kind: 'empty', question, reported, responses, survey: { holders: [], pending: [] } });
       ({ reported } = decision);
       return decision;
     },

@@ -246,7 +246,7 @@ export class MemberSteps {
       const others = isAlone ? [] : INITIAL.toSpliced(this.at, 1);
       const question = { clusterId, memberId, name, peerUrls, disk: 'new', others };
       const responses = new Map(responding.map((peer) => [peer.name, peer.description]));
-      return this.decide({ kind: 'empty', question, reported, responses });
+      return this.decide({ kind: 'empty', question, reported, responses, survey: { holders: [], pending: [] } });
     }
     if (process === 'joining') {
       const descriptions = responding.map(({ description }) => description);

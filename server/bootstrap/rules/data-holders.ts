@@ -1,0 +1,83 @@
+/**
+ * Tracks the peers on which an empty member has seen its cluster's data. Members that joined after the bootstrap can
+ * have that data when all initial members have lost theirs.
+ */
+import { parsePodName } from '../../config/peer-service.js';
+import { shareAddress } from '../../lib/endpoint-url.js';
+import type { Scale } from '../../membership/stateful-set.js';
+import type { Description } from '../../storage/codec/description.js';
+import { isRestoreId, type NamedPeer } from '../../storage/data-dir/identity.js';
+
+/** The error with which a member without data responds while it waits to be added. */
+export const WAITING_TO_JOIN = 'is waiting to join a cluster';
+
+export interface DataHolder extends NamedPeer {
+  /** `restored`: the peer has a restored backup, but runs no cluster yet. */
+  readonly state: 'running' | 'restored' | 'silent';
+}
+
+export interface Sighting {
+  readonly peerUrls: readonly string[];
+  /** The peer's description, or an error message. */
+  readonly response: Description | string;
+}
+
+export interface Observer extends NamedPeer {
+  /** The peer URLs of the StatefulSet's pods after the initial members. */
+  readonly laterUrls: readonly string[];
+}
+
+/** Returns the holders after a poll of one peer. A silent peer remains a holder, because it may only be restarting. */
+export function withSighting(
+  holders: readonly DataHolder[],
+  observer: Observer,
+  { peerUrls, response }: Sighting,
+): readonly DataHolder[] {
+  const isPolled = (holder: NamedPeer): boolean => shareAddress(holder.peerUrls, peerUrls);
+  const others = holders.filter((holder) => !isPolled(holder));
+  if (typeof response === 'string') {
+    if (response.includes(WAITING_TO_JOIN)) return others;
+    return holders.map((holder) => (isPolled(holder) ? { ...holder, state: 'silent' } : holder));
+  }
+  const isKnown = others.length < holders.length;
+  if (!hasOwnData(observer, peerUrls, response, isKnown)) return others;
+  const name = response.members.find(isPolled)?.name || (/\/\/([^.:]+)/.exec(peerUrls.join())?.[1] ?? '');
+  return [...others, { name, peerUrls, state: response.members.length > 0 ? 'running' : 'restored' }];
+}
+
+/**
+ * Returns whether the peer has data of the observer's cluster. IDs cannot decide that: a restore, a forced recovery and
+ * new peer URLs all change them. Names can, and they exclude an unrelated cluster that has or had one of the addresses.
+ */
+function hasOwnData(
+  observer: Observer,
+  peerUrls: readonly string[],
+  { members, bootstrapDisks }: Description,
+  isKnown: boolean,
+): boolean {
+  const isSibling = isKnown || shareAddress(observer.laterUrls, peerUrls);
+  if (members.length === 0) return isSibling && [...bootstrapDisks.values()].some(isRestoreId);
+  const set = parsePodName(observer.name)?.base;
+  return members.some(({ name, peerUrls: listed }) => {
+    // A member that was added, but has not started, has no name.
+    if (shareAddress(listed, observer.peerUrls) && (name === observer.name || name === '')) return true;
+    return isSibling && (shareAddress(listed, peerUrls) || (set !== undefined && parsePodName(name)?.base === set));
+  });
+}
+
+/**
+ * Drops the silent pods that the StatefulSet will not start again, such as the last pods of a previous installation.
+ * A pod that is itself surplus drops none, because recoveries begin by scaling to 0.
+ */
+export function withoutSurplusPods(
+  holders: readonly DataHolder[],
+  observer: Observer,
+  { firstNumber, replicas, isDeleted }: Scale,
+): readonly DataHolder[] {
+  const isSurplus = ({ name }: NamedPeer): boolean => {
+    const ordinal = parsePodName(name)?.number;
+    return ordinal !== undefined && (ordinal < firstNumber || ordinal >= firstNumber + replicas);
+  };
+  if (isDeleted || isSurplus(observer)) return holders;
+  return holders.filter((holder) => holder.state !== 'silent' || !isSurplus(holder));
+}
