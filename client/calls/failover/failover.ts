@@ -81,7 +81,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
   #current: Owner | undefined;
   /** The link that `moveTo` has opened. */
   #wanted: Owner | undefined;
-  /** When the search started. Undefined while a link is serving. */
+  /** When the search started. Undefined while a link is serving after its handshake. */
   #startedAt: number | undefined;
   #refusals: Search<ManagedConnection>['refusals'];
   /** The search pauses during a login, because every further link would be rejected too. */
@@ -153,8 +153,14 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
   }
 
   search(): Search<ManagedConnection> | undefined {
-    if (!this.#isRunning || this.#isLoggingIn || this.#all.some((owner) => this.#isServing(owner)))
-      return (this.#startedAt = undefined);
+    if (!this.#isRunning || this.#isLoggingIn) return (this.#startedAt = undefined);
+    const serving = this.#all.find((owner) => this.#isServing(owner));
+    if (serving !== undefined) {
+      // A handshake only pauses the search. A learner sends a heartbeat before it refuses a session, and a search that
+      // restarted each time would never reach the addresses that it tries last.
+      if (serving.link.isReady || !serving.expectsReply()) this.#startedAt = undefined;
+      return undefined;
+    }
     const attempts = this.#all.map(({ link }) => link);
     this.#startedAt ??= this.#options.clock.now();
     return {

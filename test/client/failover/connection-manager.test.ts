@@ -432,3 +432,33 @@ describe('the steps of the connection policy', () => {
     expect(moves.size).toBe(6);
   });
 });
+
+it('a stream returns to the only voter although a learner sends a heartbeat before each refusal', async () => {
+  const setup = setUp(['a:1', 'b:1', 'c:1']);
+  const { clock, connections, dials, dial, startStream } = setup;
+  const watch = startStream('Watch');
+  const voter = dial(0).address;
+  const learner = voter === 'a:1' ? 'b:1' : 'a:1';
+  dial(0).serve();
+  await clock.advance(100);
+  // The watch keeps using a connection that new streams avoid.
+  connections.lost(watch.current?.link.connection ?? expect.unreachable(), 'stream reset');
+  const session = new Failover(setup, {
+    method: 'Exchange',
+    create: (link) => ({ link, onMessage: ignore, expectsReply: () => !link.isReady }),
+    onEnd: ignore,
+  });
+  session.start();
+  while (session.current === undefined && clock.now() < 30_000) {
+    for (const one of dials.filter(({ phase }) => phase === 'handshaking')) {
+      if (one.address === voter || one.address === learner) one.serve();
+      else one.close();
+    }
+    await clock.advance(50);
+    for (const { link } of session.all.filter(({ link }) => link.state === 'serving')) {
+      if (link.member === voter) link.markReady();
+      else link.fail({ kind: 'left', reason: 'learner', code: 'NOT_ON_LEARNER' });
+    }
+  }
+  expect(session.current?.link.member).toBe(voter);
+});
