@@ -3,19 +3,29 @@ import type { GrantClock, SessionClock, StateWrite } from '../state/model/result
 import { numberAt } from './data-dir/bootstrap-disks.js';
 
 /**
- * The minimum that a recovery adds, in case this machine's clock is behind. The fastest possible cluster needs four days
+ * The step by which a recovery corrects a clock that is behind a counter. The fastest possible cluster needs four days
  * to issue this many, and the counters remain safe integers even after thousands of recoveries.
  */
-const COUNTERS_BUMP_MIN = 1_000_000_000_000;
+const CLOCK_STEP = 1_000_000_000_000;
+/** The minimum that a recovery adds. `numberAt` grows by this much in 250 ms, which is less than a recovery takes. */
+export const RECOVERY_BUMP_MIN = 1_000_000;
 /**
  * The highest revision, fencing token or ID that a recovery may produce. It exceeds the first revision of any new
  * cluster, and leaves 2^49 safe integers for later use.
  */
 export const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
 
-/** Returns the new value of a counter that was `last`. It is at least `bump` higher, and may exceed NUMBER_MAX. */
+/**
+ * Returns the new value of a counter that was `last`. It is at least `bump` higher, and may exceed NUMBER_MAX.
+ *
+ * The value follows the clock instead of `last`, because only the clock orders recoveries from different copies of the
+ * data: a sum would be repeated by the next recovery from the same copy, and missed by one from an older copy.
+ */
 export function bumpedCounter(last: number, nowMs: number, bump = 0): number {
-  return Math.max(last + Math.max(bump, COUNTERS_BUMP_MIN), numberAt(nowMs));
+  const now = numberAt(nowMs);
+  const isClockSet = now > numberAt(0);
+  const steps = Math.max(0, Math.ceil((last + RECOVERY_BUMP_MIN - now) / CLOCK_STEP));
+  return Math.max(last + bump, isClockSet ? now + steps * CLOCK_STEP : last + CLOCK_STEP);
 }
 
 /** Returns the writes that replace each counter of sessions and locks with its result of `bumped`. */

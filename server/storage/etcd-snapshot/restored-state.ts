@@ -9,7 +9,7 @@ import { safeInteger } from '../../lib/integers.js';
 import { LargeMap } from '../../lib/large-map.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/model/result.js';
-import { bumpedCounter, counterWrites, NUMBER_MAX } from '../counter-bump.js';
+import { bumpedCounter, counterWrites, NUMBER_MAX, RECOVERY_BUMP_MIN } from '../counter-bump.js';
 import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.js';
 import { BackupError } from '../storage-errors.js';
 import type { LeafElement } from './bolt-page.js';
@@ -57,10 +57,10 @@ export interface RestoredState {
 }
 
 /**
- * By default a restore raises the revision to a number derived from the wall clock, but by at least this much, in case
- * this machine's clock is behind or shows 1970.
+ * By default a restore raises the revision to a number derived from the wall clock. It adds this much instead if this
+ * machine's clock is behind or shows 1970. As a minimum, it would give two restores of one file the same revision.
  */
-const BUMP_MIN = 1_000_000_000;
+const FALLBACK_BUMP = 1_000_000_000;
 const FIRST_REVISION = 1;
 /** The most leases, users or roles in a backup. etcd has no such limit, but a member keeps each kind in one Map. */
 export const RESTORED_RECORDS_MAX = 4_000_000;
@@ -98,10 +98,9 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
 /** Returns the amount that a restore adds to the backup's revision without `--bump-revision`. */
 export function defaultBump(revision: number, nowMs: number, smallRevisions = false): number {
   const number = numberAt(nowMs);
-  if (!smallRevisions) return Math.max(BUMP_MIN, number - revision);
-  // BUMP_MIN is hours of the slower clock. As a minimum, it would give two restores of one file the same revision.
+  if (!smallRevisions) return number - revision >= RECOVERY_BUMP_MIN ? number - revision : FALLBACK_BUMP;
   const bump = smallRevisionOf(number) - revision;
-  return bump > 0 ? bump : BUMP_MIN;
+  return bump > 0 ? bump : FALLBACK_BUMP;
 }
 
 /** Returns the revision at which the backup was taken. Throws BackupError. */
