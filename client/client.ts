@@ -42,6 +42,7 @@ import { backoffMs } from './core/backoff.js';
 import { invalid } from './core/numbers.js';
 import { checkOptions } from './core/option-names.js';
 import { describeTimeouts } from './calls/timeout-errors.js';
+import type { History } from './calls/history.js';
 import type { TokenMonitor } from './core/token-monitor.js';
 import type { Clock } from './lib/clock.js';
 import type { KeyRange } from './wire/key-range.js';
@@ -68,6 +69,7 @@ import type { WorkDeps } from './recipes/runtime/worker.js';
 /** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientDeps extends LeaseDeps {
   readonly admin: Admin;
+  readonly history: History;
   readonly tokenMonitor: TokenMonitor;
   readonly waitForOwnLocks?: boolean | undefined;
   readonly notices: GrantNotices;

@@ -485,6 +485,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     }
   };
   deps.guard?.listeners.add((clusterId, isReplacement) => {
+    history.clusterId = clusterId;
     if (isReplacement) {
       // A restored cluster may have a lease, but not the locks and keys that were attached to it after the backup.
       for (const lease of leaseKeeper.leases) lease.lose();

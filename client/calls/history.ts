@@ -43,6 +43,9 @@ export interface HistoryOptions {
  * member also reports a lower revision, so a linearizable read confirms the change first.
  */
 export class History {
+  /** The cluster that serves this client, once a response has named it. */
+  clusterId: bigint | undefined;
+  #replacedAt = 0;
   readonly #options: HistoryOptions;
   /** Fetches the cluster's current revision with a linearizable read. */
   #newest: (() => Promise<Revision>) | undefined;
@@ -70,6 +73,11 @@ export class History {
   /** True from a change of the cluster ID until the watches restart from the new cluster's revision. */
   get isChanging(): boolean {
     return this.#hasNewClusterId;
+  }
+
+  /** The cluster's revision when this client last found the history replaced, or 0. */
+  get replacedAt(): number {
+    return this.#replacedAt;
   }
 
   /** Records a revision from a response or a watch. */
@@ -106,7 +114,7 @@ export class History {
       if (this.#hasNewClusterId || revision < seenRevision) {
         this.#endVerification();
         this.#hasNewClusterId = false;
-        this.#options.stats.seenRevision = revision;
+        this.#options.stats.seenRevision = this.#replacedAt = revision;
         return this.#options.onReplaced({ kind: 'historyReplaced', revision, seenRevision });
       }
       // A watch that is ahead of the whole cluster got its revision before a restore or rebuild.

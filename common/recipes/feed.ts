@@ -10,6 +10,8 @@ export interface CursorRecord {
   readonly prefix: string;
   /** The revision of a batch whose `batch.commit` operations wait for the sink's commit. */
   readonly pending?: number | undefined;
+  /** The hexadecimal ID of the cluster that issued `revision`. Consumers before release 0.8.0 omit it. */
+  readonly cluster?: string | undefined;
 }
 
 const CURSOR_KEY = /feed\/[^/]{1,128}\/cursor$/;
@@ -25,15 +27,21 @@ export function cursorKey(name: string): string {
   return `${feedLock(name)}/cursor`;
 }
 
-export function encodeCursor({ revision, synced, prefix, pending }: CursorRecord): string {
+export function encodeCursor({ revision, synced, prefix, pending, cluster }: CursorRecord): string {
   // The patterns above depend on the order of the fields.
-  return JSON.stringify({ revision, synced, prefix, pending });
+  return JSON.stringify({ revision, synced, prefix, pending, cluster });
 }
 
 export function decodeCursor(text: string): CursorRecord | undefined {
-  const { revision, synced, prefix, pending } = parseJsonObject(text);
+  const { revision, synced, prefix, pending, cluster } = parseJsonObject(text);
   if (typeof revision !== 'number' || typeof prefix !== 'string') return undefined;
-  return { revision, synced: synced === true, prefix, pending: typeof pending === 'number' ? pending : undefined };
+  return {
+    revision,
+    synced: synced === true,
+    prefix,
+    pending: typeof pending === 'number' ? pending : undefined,
+    cluster: typeof cluster === 'string' ? cluster : undefined,
+  };
 }
 
 /** Returns whether `key` has the form of a cursor's key, in any namespace. */

@@ -1,5 +1,5 @@
 /** A watch with a durable cursor. The key `feed/NAME/cursor` also holds back the members' automatic compaction. */
-import { cursorKey, decodeCursor, encodeCursor, isCursor } from '#common/recipes/feed.js';
+import { type CursorRecord, cursorKey, decodeCursor, encodeCursor, isCursor } from '#common/recipes/feed.js';
 import { traceWork } from '../../api/tracing.js';
 import { cmp, get, type Op, type Ownership, put, type Txn } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
@@ -25,6 +25,7 @@ import {
   type WorkDeps,
 } from '../runtime/worker.js';
 import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
+import { CursorCheck } from './cursor-check.js';
 import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { commitWithRetries, isTransient } from '../runtime/retry.js';
@@ -95,6 +96,7 @@ interface FeedSpec extends FeedOptions {
   readonly name: string;
   /** The name of the feed in a sink. It includes the client's namespace. */
   readonly sinkName: string;
+  readonly check: CursorCheck;
 }
 
 interface ConsumerSpec extends FeedSpec {
@@ -128,12 +130,12 @@ export class Feed {
   readonly #lock: () => Mutex;
 
   /** @internal */
-  constructor(deps: WorkDeps, names: Omit<FeedSpec, 'prefix'>, lock: () => Mutex, options: FeedOptions) {
+  constructor(deps: WorkDeps, names: Pick<FeedSpec, 'name' | 'sinkName'>, lock: () => Mutex, options: FeedOptions) {
     checkName('the name of a feed', names.name);
     checkOptions(deps, 'client.feed', options, { prefix: true }, rejectAll);
     if (typeof options?.prefix !== 'string') throw invalid('the prefix of a feed must be a string', options?.prefix);
     this.#deps = deps;
-    this.#feed = { ...names, prefix: options.prefix };
+    this.#feed = { ...names, prefix: options.prefix, check: new CursorCheck(cursorKey(names.name)) };
     this.#lock = lock;
   }
 
@@ -161,6 +163,7 @@ export class Feed {
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#feed.name)}` };
     const restarts = { count: 0 };
     await runWorker(this.#deps, spec, async (worker) => {
+      await feed.check.resetIfLost(worker);
       // The revocation of the lease releases the lock.
       const grant = await worker.outlastAlarms(() =>
         this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#deps.instance }),
@@ -192,6 +195,8 @@ class FeedConsumer {
   #storedAt = 0;
   /** The last revision that is completely processed, or 0 during a snapshot. */
   #cursor = 0;
+  /** The cluster that the cursor was loaded from. A late write of the cursor must not name its successor. */
+  #clusterId: bigint | undefined;
   #batchSize: number;
   /** The excused errors under this lease since the cursor last advanced. */
   #interruptions = 0;
@@ -221,6 +226,7 @@ class FeedConsumer {
       } catch (error) {
         if (!(error instanceof Interruption) || signal.aborted) throw error;
         this.#worker.warn('the consumer resumes at its cursor after an outage or a lost lock', error.cause);
+        await this.#feed.check.resetIfLost(this.#worker);
       }
     }
   }
@@ -237,17 +243,37 @@ class FeedConsumer {
   }
 
   async #load(): Promise<number> {
-    const { name, prefix, sinkName } = this.#feed;
+    const { name, prefix } = this.#feed;
+    const { history } = this.#worker.deps;
     const kv = await this.#worker.send((options) => this.#worker.deps.kv.get(this.#key, options));
+    this.#clusterId = history.clusterId;
+    this.#storedAt = kv?.modRevision ?? 0;
     // The feed is new, or an operator has reset it. A cursor in the sink does not count then.
     if (kv === null) return 0;
-    this.#storedAt = kv.modRevision;
     const stored = decodeCursor(kv.text());
     if (stored?.prefix !== prefix) {
       throw invalidArgument(
         `the feed ${JSON.stringify(name)} follows the prefix ${JSON.stringify(stored?.prefix)}, not ${JSON.stringify(prefix)}: reset it, or use another name`,
       );
     }
+    const cursor = await this.#resumePoint(stored);
+    const isForeign = stored.cluster !== undefined && stored.cluster !== this.#clusterId?.toString(16);
+    if (isForeign || kv.modRevision <= history.replacedAt) {
+      this.#worker.warn('a snapshot follows, because the cursor is from before a recovery of the cluster');
+      await this.#discardCursor();
+      return 0;
+    }
+    if (stored.cluster === undefined) await this.#writeCursor(this.#encode(stored), []);
+    return cursor;
+  }
+
+  /** Makes the next consumer start with a snapshot too, in case this one fails after its copy was discarded. */
+  #discardCursor(): Promise<void> {
+    return this.#writeCursor(this.#encode({ revision: 0, synced: false }), []);
+  }
+
+  async #resumePoint(stored: CursorRecord): Promise<number> {
+    const { sinkName } = this.#feed;
     const sink = this.#destination;
     if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
     const cursor = await this.#run(() => this.#call(() => sink.load({ name: sinkName, grant: this.#grant })));
@@ -262,6 +288,7 @@ class FeedConsumer {
   /** Delivers the batches of `watch`. Unless the watch brings its own snapshots, it returns when one is needed. */
   async #read(watch: Watch, hasSnapshots: boolean): Promise<void> {
     const { deps, signal } = this.#worker;
+    watch.onResumed(() => void this.#worker.spawn(this.#assertNoRollback()));
     const tick = (): void => {
       watch.requestProgress();
       timer = deps.clock.setTimer(tick, PROGRESS_MS);
@@ -281,6 +308,10 @@ class FeedConsumer {
       forget();
       timer.cancel();
     }
+  }
+
+  async #assertNoRollback(): Promise<void> {
+    if (await this.#feed.check.resetIfLost(this.#worker)) throw lost('the feed was reset');
   }
 
   async #deliverEvents(batch: Extract<WatchBatch, { kind: 'events' }>): Promise<void> {
@@ -317,6 +348,7 @@ class FeedConsumer {
   }
 
   async #deliver(batch: WatchBatch): Promise<void> {
+    if (batch.kind === 'resync' && this.#cursor > 0) await this.#discardCursor();
     const grant = this.#grant;
     const destination = this.#destination;
     const { name, sinkName } = this.#feed;
@@ -396,8 +428,7 @@ class FeedConsumer {
   async #prepare(batch: WatchBatch, ops: Ops): Promise<void> {
     const synced = this.#cursor > 0;
     const pending = ops.length > 0 && cursorAfter(batch) > 0 ? batch.revision : undefined;
-    const { prefix } = this.#feed;
-    const text = encodeCursor({ revision: synced ? this.#cursor : batch.revision, synced, prefix, pending });
+    const text = this.#encode({ revision: synced ? this.#cursor : batch.revision, synced, pending });
     // Members check the size and permissions of a branch even if its condition is false, as this one always is.
     const dryRun = this.#worker.deps.txn().require(this.#grant).if(cmp(this.#key).version.lessThan(0));
     await this.#send(dryRun.then(put(this.#key, text), ...ops));
@@ -415,12 +446,11 @@ class FeedConsumer {
   }
 
   #textAfter(batch: WatchBatch): string {
-    const { prefix } = this.#feed;
-    return encodeCursor({
-      revision: batch.kind === 'resync' ? 0 : batch.revision,
-      synced: cursorAfter(batch) > 0,
-      prefix,
-    });
+    return this.#encode({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursorAfter(batch) > 0 });
+  }
+
+  #encode(position: Omit<CursorRecord, 'prefix' | 'cluster'>): string {
+    return encodeCursor({ ...position, prefix: this.#feed.prefix, cluster: this.#clusterId?.toString(16) });
   }
 
   #guarded(lock: Ownership): Txn {
@@ -447,6 +477,7 @@ class FeedConsumer {
       throw reset;
     }
     this.#storedAt = stored?.modRevision ?? result.revision;
+    this.#feed.check.wrote({ text, modRevision: this.#storedAt, clusterId: this.#clusterId });
   }
 
   /** Commits a transaction that requires the lock, and restarts the consumer if the lock is lost. */

@@ -24,12 +24,14 @@ import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { checkStopTimeout, stopReason, stopTimeoutWarning } from './stopping.js';
 import { isLoss } from './under-lease.js';
+import type { History } from '../../calls/history.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
 
 export interface WorkDeps extends RecipeDeps {
   readonly leases: Leases;
+  readonly history: Pick<History, 'clusterId' | 'replacedAt'>;
   readonly admission: Admission;
   readonly requests: { readonly namespace: Namespace };
   readonly tokenMonitor: TokenMonitor;

@@ -1,0 +1,51 @@
+/** Detects that a cluster on restored volumes has lost a consumer's last write of its cursor, and so perhaps events. */
+import { revision } from '../../core/ids.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import type { Worker } from '../runtime/worker.js';
+
+interface CursorWrite {
+  readonly text: string;
+  readonly modRevision: number;
+  readonly clusterId: bigint | undefined;
+}
+
+export class CursorCheck {
+  readonly #key: string;
+  #last: CursorWrite | undefined;
+
+  constructor(key: string) {
+    this.#key = key;
+  }
+
+  wrote(write: CursorWrite): void {
+    this.#last = write;
+  }
+
+  /**
+   * Resets the feed and resolves with true if the cluster lacks the last write. The reset needs no lock, because
+   * another consumer may already have continued at the restored cursor.
+   */
+  async resetIfLost(worker: Worker): Promise<boolean> {
+    const last = this.#last;
+    if (last === undefined || !(await this.#isLost(worker, last))) return false;
+    worker.warn('a snapshot follows, because the cluster was rolled back');
+    await worker.send((options) => worker.deps.kv.delete(this.#key, options));
+    this.#last = undefined;
+    return true;
+  }
+
+  async #isLost(worker: Worker, { text, modRevision, clusterId }: CursorWrite): Promise<boolean> {
+    const { kv, history } = worker.deps;
+    let found = await worker.send((options) => kv.get(this.#key, { ...options, consistency: 'linearizable' }));
+    // Every consumer takes a snapshot if the cursor is missing or from another cluster.
+    if (found === null || history.clusterId !== clusterId) return false;
+    try {
+      if (found.modRevision > modRevision)
+        found = await worker.send((options) => kv.get(this.#key, { ...options, revision: revision(modRevision) }));
+    } catch (error) {
+      if (isQuorateError(error, 'COMPACTED')) return false;
+      throw error;
+    }
+    return found?.modRevision !== modRevision || found.text() !== text;
+  }
+}
