@@ -98,7 +98,7 @@ export class LaterMembers {
         pending.push(`${peerUrls.join()}: has dialed this member: ${response}`);
     await this.#dropSurplusPods();
     const now = performance.now();
-    this.#silentSince = pending.length === 0 ? undefined : (this.#silentSince ?? now);
+    if (pending.length > 0) this.#silentSince ??= now;
     return { holders: this.#holders, pending: now - (this.#silentSince ?? now) < SILENT_MAX_MS ? pending : [] };
   }
 

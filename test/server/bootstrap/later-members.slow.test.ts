@@ -24,6 +24,17 @@ it('bootstrap waits up to a minute for an unreachable pod whose DNS name resolve
   expect((await withLaterPod('127.0.0.1', port).survey()).pending).toEqual([]);
 });
 
+it('a peer that comes and goes does not restart the minute', async () => {
+  const later = withLaterPod('127.0.0.1', await freePort());
+  const caller = [`http://127.0.0.1:${await freePort()}`];
+  later.onCaller(caller);
+  expect((await later.survey()).pending).toHaveLength(1);
+  vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
+  expect((await later.survey()).pending).toEqual([]);
+  later.onCaller(caller);
+  expect((await later.survey()).pending).toEqual([]);
+});
+
 it('bootstrap waits up to a minute for a peer that keeps dialing but returns no description', async () => {
   const later = withLaterPod('127.0.0.1', await freePort());
   const caller = [`http://127.0.0.1:${await freePort()}`];
