@@ -33,7 +33,10 @@ const SCALE_INTERVAL_MS = 2_000;
 const ADVICE =
   'this member does not bootstrap, because the members in dataAt have data of its cluster. To keep the data, start them and, if they have no quorum, recover one with --force-new-cluster. To start an empty cluster instead, stop them, delete their data, and restart the waiting members';
 
-type LaterConfig = Pick<ServerConfig, 'name' | 'initialAdvertisePeerUrls' | 'laterPeerUrls' | 'joinsByItself'>;
+type LaterConfig = Pick<
+  ServerConfig,
+  'name' | 'initialClusterToken' | 'initialAdvertisePeerUrls' | 'laterPeerUrls' | 'joinsByItself'
+>;
 
 export interface LaterDeps {
   readonly certificates: Certificates | undefined;
@@ -54,6 +57,7 @@ export class LaterMembers {
     this.#deps = deps;
     this.#observer = {
       name: config.name,
+      token: config.initialClusterToken,
       peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url),
       laterUrls: config.laterPeerUrls.map(({ url }) => url),
     };

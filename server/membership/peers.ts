@@ -1,5 +1,6 @@
 /** Keeps the peer connections in step with the cluster membership, and detects this member's own removal. */
 import { createDeferred } from '#common/deferred.js';
+import { memberIdOf } from '../config/cluster-ids.js';
 import type { InitialMember, ServerConfig } from '../config/config.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -74,6 +75,9 @@ export class Peers {
           bootstrapDisks,
           hasLeader: this.#hasLeader(),
           awaitedMembers: guard.awaitedMembers,
+          tokenMember: this.#machine()
+            .memberRecords()
+            .find(({ id, peerUrls }) => id === memberIdOf(peerUrls, config.initialClusterToken))?.id,
         }),
       onOtherCluster: (peerUrls) => guard.onCaller(peerUrls),
       admit: (applicant) => this.#admit(applicant),

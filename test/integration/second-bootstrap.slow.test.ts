@@ -23,6 +23,7 @@ let lines: string[] = [];
 let folder: string | undefined;
 let withSmallRevisions: readonly string[] = [];
 let replicas = 5;
+let clusterToken = 'first';
 const readScale = () => Promise.resolve({ firstNumber: 0, replicas, isDeleted: false });
 
 afterEach(async () => {
@@ -37,6 +38,7 @@ async function place(...names: readonly string[]): Promise<void> {
   urls = Object.fromEntries(names.map((name, at) => [name, `http://127.0.0.1:${ports[at]}`]));
   lines = [];
   replicas = 5;
+  clusterToken = 'first';
   withSmallRevisions = [];
 }
 
@@ -57,6 +59,7 @@ function start(
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[name],
     'initial-cluster': [...new Set([...initial, name])].map((each) => `${each}=${urls[each]}`).join(),
+    'initial-cluster-token': clusterToken,
     'initial-cluster-state': initial.includes(name) ? 'new' : 'existing',
   });
   const log = (text: string, fields = {}): number => lines.push(`${name}: ${text} ${inspect(fields)}`);
@@ -169,13 +172,17 @@ const INITIAL = ['a', 'b', 'c'];
 const untilLogged = (text: string): Promise<void> =>
   expect.poll(() => lines.join('\n'), { timeout: 30_000 }).toContain(text);
 
-/** Restarts the initial members empty beside a fourth member with data, stops that member, and expects them to wait. */
-async function loseInitialDisks(arePods: boolean, signal?: AbortSignal): Promise<Promise<RunningServer>[]> {
+async function leaveOnlyFourthMember(): Promise<void> {
   await place(...INITIAL, 'late-3');
   const [first] = await Promise.all([start('a'), start('b'), start('c')]);
   const late = await start('late-3');
   await untilVoting(late, first);
   await stop(...INITIAL);
+}
+
+/** Restarts the initial members empty beside a fourth member with data, stops that member, and expects them to wait. */
+async function loseInitialDisks(arePods: boolean, signal?: AbortSignal): Promise<Promise<RunningServer>[]> {
+  await leaveOnlyFourthMember();
   const emptied = INITIAL.map((name) => start(name, arePods, undefined, signal));
   await untilLogged('its data directory is empty');
   await stop('late-3');
@@ -191,6 +198,20 @@ it.each([
 ])('initial pods that lost their disks bootstrap only when %s', async (_, release) => {
   const emptied = await loseInitialDisks(true);
   await Promise.all([release(), ...emptied]);
+});
+
+it.each([
+  ['static members bootstrap beside an old member', false],
+  ['pods bootstrap when the last old pod has stopped', true],
+])('with a new cluster token, %s', async (_, arePods) => {
+  await leaveOnlyFourthMember();
+  clusterToken = 'second';
+  const installed = Promise.all(INITIAL.map((name) => start(name, arePods, undefined, AbortSignal.timeout(40_000))));
+  if (arePods) {
+    await untilLogged('its data directory is empty');
+    await stop('late-3');
+  }
+  await expect(installed).resolves.toHaveLength(3);
 });
 
 it('static members that lost their disks and were dialed by an added member bootstrap only after a restart', async () => {

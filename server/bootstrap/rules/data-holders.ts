@@ -2,6 +2,8 @@
  * Tracks the peers on which an empty member has seen its cluster's data. Members that joined after the bootstrap can
  * have that data when all initial members have lost theirs.
  */
+import { memberIdOf } from '../../config/cluster-ids.js';
+import { DEFAULT_CLUSTER_TOKEN } from '../../config/config-options.js';
 import { parsePodName } from '../../config/peer-service.js';
 import { shareAddress } from '../../lib/endpoint-url.js';
 import type { Scale } from '../../membership/stateful-set.js';
@@ -14,6 +16,8 @@ export const WAITING_TO_JOIN = 'is waiting to join a cluster';
 export interface DataHolder extends NamedPeer {
   /** `restored`: the peer has a restored backup, but runs no cluster yet. */
   readonly state: 'running' | 'restored' | 'silent';
+  /** Whether the observer has a new cluster token. The peer then counts only while it responds. */
+  readonly isSuperseded?: boolean;
 }
 
 export interface Sighting {
@@ -25,6 +29,8 @@ export interface Sighting {
 export interface Observer extends NamedPeer {
   /** The peer URLs of the StatefulSet's pods after the initial members. */
   readonly laterUrls: readonly string[];
+  /** The value of `--initial-cluster-token`. */
+  readonly token?: string;
 }
 
 /** Returns the holders after a poll of one peer. A silent peer remains a holder, because it may only be restarting. */
@@ -36,13 +42,26 @@ export function withSighting(
   const isPolled = (holder: NamedPeer): boolean => shareAddress(holder.peerUrls, peerUrls);
   const others = holders.filter((holder) => !isPolled(holder));
   if (typeof response === 'string') {
-    if (response.includes(WAITING_TO_JOIN)) return others;
+    if (response.includes(WAITING_TO_JOIN) || holders.find(isPolled)?.isSuperseded === true) return others;
     return holders.map((holder) => (isPolled(holder) ? { ...holder, state: 'silent' } : holder));
   }
   const isKnown = others.length < holders.length;
   if (!hasOwnData(observer, peerUrls, response, isKnown)) return others;
+  const isSuperseded = hasNewToken(observer, response);
+  // The pods of a StatefulSet share their clients, so two clusters must not run there at once.
+  if (isSuperseded && !shareAddress(observer.laterUrls, peerUrls)) return others;
   const name = response.members.find(isPolled)?.name || (/\/\/([^.:]+)/.exec(peerUrls.join())?.[1] ?? '');
-  return [...others, { name, peerUrls, state: response.members.length > 0 ? 'running' : 'restored' }];
+  return [...others, { name, peerUrls, state: response.members.length > 0 ? 'running' : 'restored', isSuperseded }];
+}
+
+/**
+ * Returns whether the peer still has the token of its cluster's bootstrap, and the observer was given another one. A
+ * mere difference proves nothing: added members need no token, and a running cluster's token can change. The default
+ * token is never new, because the setting may have been lost with the disk.
+ */
+function hasNewToken({ token = DEFAULT_CLUSTER_TOKEN }: Observer, { members, tokenMember }: Description): boolean {
+  if (token === DEFAULT_CLUSTER_TOKEN) return false;
+  return members.some(({ id, peerUrls }) => id === tokenMember && id !== memberIdOf(peerUrls, token));
 }
 
 /**

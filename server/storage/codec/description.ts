@@ -16,16 +16,18 @@ export interface Description {
   readonly vote?: bigint | undefined;
   /** If the cluster is provisional, the members of which a majority has yet to join. */
   readonly awaitedMembers?: readonly NamedPeer[];
+  /** A member whose ID derives from its peer URLs and the responder's current cluster token. Older releases omit it. */
+  readonly tokenMember?: bigint | undefined;
 }
 
 export function encodeDescription(description: Description): Buffer {
-  const { clusterId, members, bootstrapDisks, hasLeader, vote } = description;
+  const { members, bootstrapDisks, ...others } = description;
   const awaitedMembers = (description.awaitedMembers ?? []).map(({ name, peerUrls }) => ({
     name,
     peerUrls: [...peerUrls],
   }));
   const disks = [...bootstrapDisks].map(([member, disk]) => ({ member, disk }));
-  const message = { clusterId, members: members.map(memberMessage), founders: disks, hasLeader, vote, awaitedMembers };
+  const message = { ...others, members: members.map(memberMessage), founders: disks, awaitedMembers };
   return Buffer.from(DescribeReply.encode(message).finish());
 }
 

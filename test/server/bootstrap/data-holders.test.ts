@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
 import { withoutSurplusPods, withSighting } from '../../../server/bootstrap/rules/data-holders.js';
+import { memberIdOf } from '../../../server/config/cluster-ids.js';
+import { DEFAULT_CLUSTER_TOKEN } from '../../../server/config/config-options.js';
 import { RESTORE_ID_PREFIX } from '../../../server/storage/data-dir/identity.js';
 
 const at = (host: string): string[] => [`http://${host}.svc:2380`];
@@ -17,6 +19,17 @@ it.each([
   const members = [{ id: 1n, name, peerUrls: at(host), clientUrls: [] }];
   const response = { clusterId: 1n, members, bootstrapDisks: new Map() };
   expect(withSighting([], observer, { peerUrls: at(peer), response })).toHaveLength(Number(hasData));
+});
+
+it.each([
+  ['this member has the token of the bootstrap', 'first', true],
+  ['this member has the default token', DEFAULT_CLUSTER_TOKEN, true],
+  ['the caller cannot confirm the token of the bootstrap', 'second', false],
+])("a caller's data counts if %s", (_, token, isConfirmed) => {
+  const id = memberIdOf(at('q-0'), 'first');
+  const members = [{ id, name: 'q-0', peerUrls: at('q-0'), clientUrls: [] }];
+  const response = { clusterId: 1n, members, bootstrapDisks: new Map(), tokenMember: isConfirmed ? id : undefined };
+  expect(withSighting([], { ...observer, token }, { peerUrls: at('m4'), response })).toHaveLength(1);
 });
 
 it('a later pod with a restored backup has data before its cluster runs', () => {

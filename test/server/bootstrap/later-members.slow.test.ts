@@ -6,7 +6,13 @@ import { freePort } from '../../harness/ports.js';
 
 function withLaterPod(host: string, port: number): LaterMembers {
   const laterPeerUrls = [endpointUrl(host, port, 'http')];
-  const config = { name: 'q-0', initialAdvertisePeerUrls: [], laterPeerUrls, joinsByItself: true };
+  const config = {
+    name: 'q-0',
+    initialClusterToken: 'token',
+    initialAdvertisePeerUrls: [],
+    laterPeerUrls,
+    joinsByItself: true,
+  };
   return new LaterMembers(config, { certificates: undefined });
 }
 

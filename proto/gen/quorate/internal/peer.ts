@@ -370,6 +370,8 @@ export interface DescribeReply {
     | undefined;
   /** If the cluster is provisional, the members of which a majority has yet to join. */
   awaitedMembers: AwaitedMember[];
+  /** A member whose ID derives from its peer URLs and the responder's current cluster token. Unset in older releases. */
+  tokenMember?: bigint | undefined;
 }
 
 /** A member as the flags of a restore named it. */
@@ -2556,7 +2558,15 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
 };
 
 function createBaseDescribeReply(): DescribeReply {
-  return { clusterId: 0n, members: [], founders: [], hasLeader: undefined, vote: undefined, awaitedMembers: [] };
+  return {
+    clusterId: 0n,
+    members: [],
+    founders: [],
+    hasLeader: undefined,
+    vote: undefined,
+    awaitedMembers: [],
+    tokenMember: undefined,
+  };
 }
 
 export const DescribeReply: MessageFns<DescribeReply> = {
@@ -2584,6 +2594,12 @@ export const DescribeReply: MessageFns<DescribeReply> = {
     }
     for (const v of message.awaitedMembers) {
       AwaitedMember.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.tokenMember !== undefined) {
+      if (BigInt.asUintN(64, message.tokenMember) !== message.tokenMember) {
+        throw new globalThis.Error("value provided for field message.tokenMember of type fixed64 too large");
+      }
+      writer.uint32(57).fixed64(message.tokenMember);
     }
     return writer;
   },
@@ -2649,6 +2665,14 @@ export const DescribeReply: MessageFns<DescribeReply> = {
             message.awaitedMembers.push(AwaitedMember.decode(reader, reader.uint32()));
             continue;
           }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.tokenMember = reader.fixed64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2672,6 +2696,9 @@ export const DescribeReply: MessageFns<DescribeReply> = {
     message.hasLeader = object.hasLeader ?? undefined;
     message.vote = (object.vote !== undefined && object.vote !== null) ? BigInt(object.vote) : undefined;
     message.awaitedMembers = object.awaitedMembers?.map((e) => AwaitedMember.fromPartial(e)) || [];
+    message.tokenMember = (object.tokenMember !== undefined && object.tokenMember !== null)
+      ? BigInt(object.tokenMember)
+      : undefined;
     return message;
   },
 };
