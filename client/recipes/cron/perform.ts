@@ -1,7 +1,7 @@
 /** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
 import { createDeferred } from '#common/deferred.js';
 import { slotText } from '#common/recipes/schedule-keys.js';
-import { canceled } from '../../calls/waiting.js';
+import { canceled, withTimeout } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError, textOf } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { retryCleanup } from '../runtime/cleanup.js';
@@ -115,16 +115,21 @@ async function performOne(
   const needsRetry = end.state === 'failed' && attempt.attempt <= policy.retries;
   const unstarted = needsRetry || signal.aborted || use.lease.signal.aborted ? later : [];
   let isRecorded = false;
+  // A stop ends only the wait. The result is still recorded after an outage, unless the client closes.
+  const recording = recordFinished(use.lease, () =>
+    claim.settle(attempt, end, { keep: policy.keep, unstarted }, new AbortController().signal),
+  );
   try {
-    await recordFinished(use.lease, () =>
-      withDelayedStop(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either)),
-    );
+    await withDelayedStop(deps, signal, (either) => withTimeout(deps.clock, { signal: either }, recording));
     isRecorded = true;
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(args, attempt, 'could not record the result', error);
     const { lease } = use;
     void retryCleanup(deps, lease, () =>
-      claim.settle(attempt, end, { keep: policy.keep, unstarted: later }, lease.signal),
+      recording.then(
+        () => (later.length > unstarted.length ? claim.returnRuns(later, lease.signal) : undefined),
+        () => claim.settle(attempt, end, { keep: policy.keep, unstarted: later }, lease.signal),
+      ),
     );
   }
   if (typeof grant !== 'string') await grant.leave(deps.timeoutMs).catch(() => undefined);

@@ -68,6 +68,10 @@ export class CloseCalls<Task extends object> {
     });
   }
 
+  markUnfinished(task: Task): void {
+    this.#unfinished.add(task);
+  }
+
   onReturn(task: Task): void {
     this.#returned.add(task);
   }

@@ -5,7 +5,7 @@ import { waitAtMost } from '../../calls/waiting.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
-import { isAwaitedByHandler, isInTimerOrProcessEvent, tracePerHandler } from '../../lib/async-stack.js';
+import { isAwaitedByHandler, isInTimerOrProcessEvent, tracePerHandler } from './async-stack.js';
 import type { Clock } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { type CloseCall, RETURN_MS } from './close-calls.js';
@@ -147,6 +147,8 @@ export class Closing {
         await Promise.race([this.#closed.promise, this.#overtime.promise, flushed]);
         if (call.isHandled && call.awaiting.length === 0)
           tasks.closeCalls.requireReturn(clock, awaiting.filter(isRecorded));
+        // The application's teardown may follow, and make the other callbacks return unfinished.
+        if (call.isHandled) tasks.abandonBystanders();
         if (tasks.callers().length > 0) return;
       } else {
         forget();

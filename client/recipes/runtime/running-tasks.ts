@@ -3,7 +3,7 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import { awaitingCallSites } from '../../lib/async-stack.js';
+import { awaitingCallSites } from './async-stack.js';
 import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { CloseCalls } from './close-calls.js';
@@ -231,7 +231,14 @@ export class RunningTasks {
     this.#stopObserving?.();
   }
 
-  /** Throws the reason of `stopSignal` if the given or current task has returned too late after its call of `close`. */
+  /** Marks the recorded work as unfinished that is still running, and has not called `close`. */
+  abandonBystanders(): void {
+    for (const task of this.#running)
+      if (task.isRecorded === true && !this.#closers.has(task) && !this.closeCalls.hasCaller(task))
+        this.closeCalls.markUnfinished(task);
+  }
+
+  /** Throws the reason of `stopSignal` if the given or current task has returned too late after a call of `close`. */
   checkReturn(given?: Task): void {
     const task = this.stopSignal.aborted ? (given ?? enclosingTasks().at(-1)) : undefined;
     if (task === undefined) return;

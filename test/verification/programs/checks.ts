@@ -31,6 +31,8 @@ export function checkStart(world: World, call: Call): void {
 
 export function checkOwnership(world: World, call: Call): void {
   const { service } = call;
+  // A nested `locks.request` can reject while its own callback keeps running.
+  if (call.endedAt !== undefined) return;
   const isOwner = isHeld(call);
   if (isOwner) call.heldAt = world.now;
   if (allowed.mayBeEvicted(world.plan)) return;

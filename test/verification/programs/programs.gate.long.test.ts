@@ -22,6 +22,14 @@ it('the programs of the fixed seeds follow the recipe contract', async () => {
   });
 });
 
+it.each([
+  [611, 'a teardown ends a job beside the callback that has called close'],
+  [671, 'a teardown ends a cron run beside the callback that has called close'],
+  [759, 'a cron run finishes after its schedule has stopped in an outage'],
+])('seed %d passes, in which %s', async (seed) => {
+  expect(await programs('--first', String(seed), '--seeds', '1')).toMatchObject({ code: 0 });
+});
+
 it('the command fails with a finding that the nightly search can read', async () => {
   const services = [{ name: 's0', recipe: 'mutex', options: { ttl: -1 }, behaviors: [] }];
   const { code, output } = await programs(
