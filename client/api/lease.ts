@@ -95,6 +95,7 @@ export class Lease implements AsyncDisposable {
   readonly #serial = nextSerial();
   #recoverySerial = 0;
   #stalledMs = 0;
+  #stallEndedAt = -Infinity;
   #givenUpAt = Infinity;
   /** The number of finished callbacks whose work is not recorded yet. */
   #unrecorded = 0;
@@ -183,9 +184,14 @@ export class Lease implements AsyncDisposable {
     return this.#stalledMs + (gapMs > this.ttlMs / 2 ? gapMs : 0);
   }
 
-  /** @internal @hidden The serial number at which the last stall ended: Infinity during a stall, and 0 before the first. */
+  /**
+   * @internal @hidden The serial number at which the last stall ended, or 0 before the first. It is Infinity during a stall,
+   * and while calls from the stall can still time out.
+   */
   get recoverySerial(): number {
-    return this.stalledMs > this.#stalledMs ? Infinity : this.#recoverySerial;
+    const { clock, timeoutMs } = this.#args.deps;
+    const isRecent = clock.now() - this.#stallEndedAt < Math.min(timeoutMs, this.ttlMs);
+    return isRecent || this.stalledMs > this.#stalledMs ? Infinity : this.#recoverySerial;
   }
 
   /** @internal @hidden The time since the cluster responded to `giveUp`. It is negative until then. */
@@ -268,6 +274,7 @@ export class Lease implements AsyncDisposable {
   /** @internal */
   onRenewed(): void {
     if (this.recoverySerial === Infinity) this.#recoverySerial = nextSerial();
+    if (this.stalledMs > this.#stalledMs) this.#stallEndedAt = this.#args.deps.clock.now();
     this.#stalledMs = this.stalledMs;
     this.#renewedAt = this.#renewalMoment();
     this.#wake();

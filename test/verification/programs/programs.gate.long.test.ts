@@ -26,6 +26,7 @@ it.each([
   [611, 'a teardown ends a job beside the callback that has called close'],
   [671, 'a teardown ends a cron run beside the callback that has called close'],
   [759, 'a cron run finishes after its schedule has stopped in an outage'],
+  [1974, 'a call from an outage times out just after the reconnect'],
 ])('seed %d passes, in which %s', async (seed) => {
   expect(await programs('--first', String(seed), '--seeds', '1')).toMatchObject({ code: 0 });
 });
