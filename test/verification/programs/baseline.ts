@@ -14,7 +14,10 @@ const SCHEDULES = 6;
 /** Returns the result on `product`, with only the findings in which it is worse than `baseline`. */
 export async function compare(product: Product, baseline: Product, plan: Plan): Promise<Result> {
   const [result, old] = [await runPlan(product, plan), await runPlan(baseline, plan)];
-  let suspects = result.harms.map((harm) => ({ ...harm, before: amountIn(old, harm) })).filter(isWorse);
+  let suspects = result.harms
+    .filter((harm) => !isCostOfSavedJob(harm, result, old))
+    .map((harm) => ({ ...harm, before: amountIn(old, harm) }))
+    .filter(isWorse);
   for (let schedule = 1; schedule < SCHEDULES && suspects.length > 0; schedule += 1) {
     // A service that closes the client affects the others.
     const services = plan.services.filter(
@@ -41,6 +44,14 @@ export async function compare(product: Product, baseline: Product, plan: Plan): 
     findings: [...violations, ...regressions],
     timeline: [...result.timeline, `On ${baseline.version}:`, ...old.timeline],
   };
+}
+
+/** The contract prefers a delay to lost work. A job that the baseline has lost has no takeover time there. */
+function isCostOfSavedJob(harm: Harm, result: Result, old: Result): boolean {
+  if (harm.name !== 'takeover-ms') return false;
+  const dead = { ...harm, name: 'dead-letters' };
+  const hasVanished = old.findings.some(({ check, service }) => check === 'job-vanishes' && service === harm.service);
+  return hasVanished || amountIn(old, dead) > amountIn(result, dead);
 }
 
 function amountIn({ harms }: Result, { service, name }: Harm): number {
