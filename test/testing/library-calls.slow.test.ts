@@ -120,16 +120,16 @@ describe('explore with a tracked pool below an ORM', () => {
 
 describe('a tracked call inside another tracked call', () => {
   // With a real second for each query, this test would exceed its timeout.
-  it('takes its virtual millisecond without blocking the outer call', { timeout: 30_000 }, async () => {
+  it('takes its virtual millisecond without blocking the outer call', async () => {
     const cluster = await startCluster(OPTIONS);
     const pool = trackCalls(cluster, { query: async () => undefined });
     const db = trackCalls(cluster, { select: () => Promise.resolve().then(() => pool.query()) });
     const elapsed = await finish(cluster, 'a', async () => {
       const start = cluster.now;
-      for (let count = 0; count < 40; count += 1) await db.select();
+      for (let count = 0; count < 150; count += 1) await db.select();
       return cluster.now - start;
     });
-    expect(elapsed).toBeCloseTo(80);
+    expect(elapsed).toBeCloseTo(300);
   });
 
   it('does not let virtual time run ahead of the other I/O of the outer call', async () => {

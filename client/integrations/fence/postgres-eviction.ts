@@ -28,9 +28,9 @@ const settingMs = (name: string): string =>
 const PUBLISH = `
   SELECT pg_advisory_xact_lock_shared(${keyOf('high')}, ($2::bigint >> 31)::int),
     pg_advisory_xact_lock_shared(${keyOf('low')}, ($2::bigint & 2147483647)::int),
-    set_config('lock_timeout', least(${EVICT_AFTER_MS}, locks, statements / 2)::text, true),
-    least(${EVICT_AFTER_MS}, locks, statements / 2) AS wait, least(locks, statements) AS total, locks AS original
-  FROM (SELECT ${settingMs('lock_timeout')} AS locks, least(${settingMs('statement_timeout')}, $3::int) AS statements OFFSET 0) AS settings`;
+    set_config('lock_timeout', least(${EVICT_AFTER_MS}, locks, statements / 2, $3::int / 2)::text, true),
+    least(${EVICT_AFTER_MS}, locks, statements / 2, $3::int / 2) AS wait, least(locks, statements) AS total, locks AS original
+  FROM (SELECT ${settingMs('lock_timeout')} AS locks, ${settingMs('statement_timeout')} AS statements OFFSET 0) AS settings`;
 const RESTORE = "SELECT set_config('lock_timeout', $1, true)";
 
 const FIND_STALE = `
@@ -65,7 +65,7 @@ export class EvictingTransaction extends PgTransaction {
   #isPublished = false;
   #waitMs = 0;
   #waitedMs = 0;
-  /** The connection's own `lock_timeout`, `statement_timeout` or `query_timeout`, which limits the sum of the waits. */
+  /** The connection's own `lock_timeout` or `statement_timeout`, which limits the sum of the waits. */
   #totalMs = Infinity;
 
   constructor(pool: PgPool, connection: PgConnection, level: IsolationLevel | undefined, logger: Logger) {

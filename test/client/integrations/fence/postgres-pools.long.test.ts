@@ -72,7 +72,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
       ['a timeout of the COMMIT', 'SELECT pg_advisory_xact_lock(7)', true],
       ['a swallowed error', 'SELECT 1 / 0', true],
     ])('returns no open transaction after %s', async (_case, statement, swallows) => {
-      const [pool, blocker] = [wrapped(open({ query_timeout: 1_000 })), open()];
+      const [pool, blocker] = [wrapped(open({ query_timeout: 4_000 })), open()];
       await blocker.query('SELECT pg_advisory_lock(7)');
       const failing = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
         await tx.insert();
@@ -121,7 +121,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
     const old = startHolder(open(), name, 1);
     await old.entered;
     const admin = open();
-    const pool = open({ application_name: name, ...(cause !== 'loss' && { query_timeout: 1_000 }) });
+    const pool = open({ application_name: name, ...(cause !== 'loss' && { query_timeout: 4_000 }) });
     const sessions = async (filter = 'true') =>
       (await admin.query(`SELECT FROM pg_stat_activity WHERE application_name = $1 AND ${filter}`, [name])).rowCount;
     const blocked = startHolder(pool, name, 2);

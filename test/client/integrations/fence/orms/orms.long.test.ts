@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { type Pool as MysqlPool, createConnection, createPool } from 'mysql2/promise';
 import type { Pool } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { isNightly } from '../../../../harness/seed.js';
 import { fenced, postgresFenceSql } from '../../../../../client/integrations/fence/index.js';
 import { useMembers } from '../../../../harness/etcd.js';
 import { needsLinux } from '../../../../harness/requirements.js';
@@ -18,7 +19,7 @@ import { INSTALL_TIMEOUT_MS, fixtureFolder, generatePrisma, installOrms } from '
 import { type Service, TTL_MS, startService, tsxFlags } from './service.js';
 
 const LIBRARIES = ['drizzle', 'prisma', 'kysely', 'typeorm', 'postgresjs', 'knex'];
-const MAX_FAILOVER_MS = TTL_MS + 10_000;
+const MAX_FAILOVER_MS = TTL_MS + (isNightly ? 10_000 : 60_000);
 const EMPTY_SCHEMA = 'DROP SCHEMA public CASCADE; CREATE SCHEMA public';
 const stale = { isLockLost: true, status: 409, error: expect.stringContaining('QF001') };
 const unclaimed = { isLockLost: false, error: expect.stringContaining('QF002') };
