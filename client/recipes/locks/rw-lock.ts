@@ -52,7 +52,7 @@ export class RwLock {
    */
   run<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
     return runUnder(this.#deps, { keys: this.#keys, body, options }, (own) =>
-      this.#acquireWith(acquireGrant, mode, own, true),
+      this.#acquireWith(acquireGrant, mode, own),
     );
   }
 
@@ -62,7 +62,7 @@ export class RwLock {
    */
   tryRun<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
     return tryRunUnder(this.#deps, { keys: this.#keys, body, options }, (own) =>
-      this.#acquireWith(tryGrant, mode, own, true),
+      this.#acquireWith(tryGrant, mode, own),
     );
   }
 
@@ -70,16 +70,10 @@ export class RwLock {
     acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     mode: RwMode,
     options: AcquireOptions,
-    startsLater = false,
   ): Promise<Result> {
     if (mode !== 'read' && mode !== 'write')
       return Promise.reject(invalidArgument(`mode must be 'read' or 'write', not ${String(mode)}`));
-    const spec = {
-      target: 'rwLock',
-      names: [this.#name],
-      mode: mode === 'read' ? 'shared' : 'exclusive',
-      startsLater,
-    } as const;
+    const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
     if (this.#deps.waitForOwnLocks === true) {
       const acquiring = inCallOrder(this.#deps, spec, (ordered) => acquire(this.#deps, ordered, options));
       return warnOfSelfDeadlock(this.#deps, spec, acquiring);

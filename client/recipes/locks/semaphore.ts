@@ -3,14 +3,7 @@ import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { warnIfCallback } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
-import {
-  type LockCallback,
-  type RunOptions,
-  needsLaterStart,
-  runUnder,
-  type TryRunResult,
-  tryRunUnder,
-} from './run-under.js';
+import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** Options for acquiring permits of a {@link Semaphore}. */
 export interface PermitOptions extends AcquireOptions {
@@ -55,9 +48,7 @@ export class Semaphore {
   run<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<Result> {
     return (
       this.#deps.admission.refusal(options) ??
-      runUnder(this.#deps, { keys: [], body, options }, (own) =>
-        needsLaterStart(own) ? this.#acquireToRun(acquireGrant, own) : this.acquire(own),
-      )
+      runUnder(this.#deps, { keys: [], body, options }, (own) => this.acquire(own))
     );
   }
 
@@ -65,20 +56,11 @@ export class Semaphore {
   tryRun<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<TryRunResult<Result>> {
     return (
       this.#deps.admission.refusal(options) ??
-      tryRunUnder(this.#deps, { keys: [], body, options }, (own) =>
-        needsLaterStart(own) ? this.#acquireToRun(tryGrant, own) : this.tryAcquire(own),
-      )
+      tryRunUnder(this.#deps, { keys: [], body, options }, (own) => this.tryAcquire(own))
     );
   }
 
-  #acquireToRun<Result>(
-    acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Result,
-    { weight = 1, ...options }: PermitOptions,
-  ): Result {
-    return acquire(this.#deps, this.#spec(weight, true), options);
-  }
-
-  #spec(weight: number, startsLater = false): GrantSpec {
-    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits, startsLater };
+  #spec(weight: number): GrantSpec {
+    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits };
   }
 }
