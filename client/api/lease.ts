@@ -8,7 +8,8 @@ import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
 import { elapsedAtMost, type LeaseState, type Moment, momentOf } from '../core/lease-deadline.js';
-import { type LeaseTerms, leaseTermsOf } from '../core/lease-terms.js';
+import { LeaseStalls } from '../core/lease-stalls.js';
+import { leaseTermsOf } from '../core/lease-terms.js';
 import { inGrace, type OutageOptions } from '../core/outage-options.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { CallOptions, ClientState } from '../calls/caller.js';
@@ -33,7 +34,10 @@ export interface LeaseGrantOptions extends CallOptions, DisconnectOptions, Outag
 /** @deprecated Use `LeaseGrantOptions`. */
 export interface GrantOptions extends LeaseGrantOptions {}
 
-/** What the pool knows about a lease that it requests. */
+/** Adds a `PooledLease` to the options of `grant`. Recipes call that public method, because an application may wrap or stub it. */
+export const POOLED = Symbol('pooled lease');
+
+/** The pool's part of a request for a lease. */
 export interface PooledLease {
   /** The lease ID that the client has chosen. */
   readonly id: LeaseId | undefined;
@@ -93,9 +97,7 @@ export class Lease implements AsyncDisposable {
   #loss: 'early' | 'onTime' | undefined;
   #wasLostInOutage = false;
   readonly #serial = nextSerial();
-  #recoverySerial = 0;
-  #stalledMs = 0;
-  #stallEndedAt = -Infinity;
+  readonly #stalls: LeaseStalls;
   #givenUpAt = Infinity;
   /** The number of finished callbacks whose work is not recorded yet. */
   #unrecorded = 0;
@@ -112,6 +114,7 @@ export class Lease implements AsyncDisposable {
     this.revision = args.revision;
     this[LEASE_REVISION] = this.revision;
     this.#renewedAt = this.#renewalMoment();
+    this.#stalls = new LeaseStalls(args.deps, args.kept, this.#renewedAt.now);
     this.#outage = args.outage && new OutageGrace(args.deps, args.kept, args.outage, this.signal);
     // Many tasks may share a lease, so Node's listener leak warning would be a false alarm.
     setMaxListeners(0, this.signal);
@@ -178,20 +181,9 @@ export class Lease implements AsyncDisposable {
     return this.#wasLostInOutage;
   }
 
-  /** @internal @hidden The total length of the stalls, which are periods of over half a TTL without a renewal. */
-  get stalledMs(): number {
-    const gapMs = this.#args.deps.clock.now() - this.#renewedAt.now;
-    return this.#stalledMs + (gapMs > this.ttlMs / 2 ? gapMs : 0);
-  }
-
-  /**
-   * @internal @hidden The serial number at which the last stall ended, or 0 before the first. It is Infinity during a stall,
-   * and while calls from the stall can still time out.
-   */
-  get recoverySerial(): number {
-    const { clock, timeoutMs } = this.#args.deps;
-    const isRecent = clock.now() - this.#stallEndedAt < Math.min(timeoutMs, this.ttlMs);
-    return isRecent || this.stalledMs > this.#stalledMs ? Infinity : this.#recoverySerial;
+  /** @internal @hidden */
+  get stalls(): LeaseStalls {
+    return this.#stalls;
   }
 
   /** @internal @hidden The time since the cluster responded to `giveUp`. It is negative until then. */
@@ -273,10 +265,8 @@ export class Lease implements AsyncDisposable {
 
   /** @internal */
   onRenewed(): void {
-    if (this.recoverySerial === Infinity) this.#recoverySerial = nextSerial();
-    if (this.stalledMs > this.#stalledMs) this.#stallEndedAt = this.#args.deps.clock.now();
-    this.#stalledMs = this.stalledMs;
     this.#renewedAt = this.#renewalMoment();
+    this.#stalls.onRenewed(this.#renewedAt.now);
     this.#wake();
     void this.#outage?.confirm(() => {
       if (this.state === 'held') this.#args.deps.logger.info(`lease ${this.id} is held again after an outage`);
@@ -403,15 +393,8 @@ export class Leases {
     const { ttl, releaseOnDisconnect, outageGrace, ...options } = settings;
     checkOptions(this.#deps, 'client.lease.grant', options, GRANT_OPTIONS);
     checkMs('ttl', ttl);
-    return await this.grantWith(leaseTermsOf({ ttl, releaseOnDisconnect, outageGrace }), options);
-  }
-
-  /** @internal @hidden */
-  async grantWith(
-    { ttl, reconnectMs, outageGraceMs }: LeaseTerms,
-    options: CallOptions,
-    pooled?: PooledLease,
-  ): Promise<Lease> {
+    const { reconnectMs, outageGraceMs } = leaseTermsOf({ ttl, releaseOnDisconnect, outageGrace });
+    const pooled = (settings as { [POOLED]?: PooledLease })[POOLED];
     warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'ttl', ttl);
     warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'outageGrace', outageGraceMs);
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.

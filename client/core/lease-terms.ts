@@ -21,3 +21,9 @@ export function leaseTermsOf(
   checkMs('ttl', ttl);
   return { ttl, reconnectMs: reconnectMsOf(options), outageGraceMs: outageGraceOf(options) };
 }
+
+/** Returns the options of `lease.grant` that have these terms. */
+export function grantOptionsOf(terms: LeaseTerms): DisconnectOptions & OutageOptions & { readonly ttl: number } {
+  const { ttl, reconnectMs: grace, outageGraceMs } = terms;
+  return { ttl, outageGrace: outageGraceMs, ...(grace !== undefined && { releaseOnDisconnect: { grace } }) };
+}

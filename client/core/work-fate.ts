@@ -1,4 +1,4 @@
-/** What the error of a callback means for its work, as a table. The runner finds the causes, and the recipe acts. */
+/** The table that classifies the error of a callback. The runner finds the causes, and the recipe acts. */
 
 /** `graceTerm` is the term of a `lead` call with `outageGrace`. */
 export type WorkKind = 'job' | 'batch' | 'partition' | 'cronRun' | 'once' | 'term' | 'graceTerm';

@@ -89,7 +89,6 @@ const lease: Rows<Leases> & Rows<Pick<Lease, 'revoke'>> = {
     return () => client.lease.timeToLive(id);
   },
   revokeAll: nothing,
-  grantWith: nothing,
 };
 const ofLease: Rows<Lease> = {
   revoke: lease.revoke,

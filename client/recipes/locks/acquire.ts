@@ -58,10 +58,14 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
   readonly instance: string;
 }
 
-/** What a call that runs a callback adds to its acquire. */
+/**
+ * Marks the options of an acquire whose caller calls `Grant.start` before the application gets the lock. It is no parameter,
+ * because `run` calls the public `acquire`, which an application may wrap or stub.
+ */
+export const STARTS_LATER = Symbol('starts later');
+
+/** The parts of an acquire that `once` supplies. */
 export interface AcquireHooks {
-  /** Whether the caller calls `Grant.start` before the application gets the lock. */
-  readonly startsLater?: boolean;
   /** Set if the call has been admitted already. */
   readonly admitted?: Leave | undefined;
   readonly whileCrowded?: WhileCrowded;
@@ -308,7 +312,7 @@ async function attemptOnce(
       change,
       values,
       lockDelay: options.lockDelay ?? 0,
-      startsLater: spec.startsLater === true,
+      startsLater: STARTS_LATER in options,
       tracer: attempt.tracer,
       keep: isCacheable ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });

@@ -17,14 +17,7 @@ import { CachedLock } from './cached-lock.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 import { LocalAcquireQueue } from './local-acquire-queue.js';
-import {
-  type LockCallback,
-  type RunOptions,
-  needsLaterStart,
-  runUnder,
-  type TryRunResult,
-  tryRunUnder,
-} from './run-under.js';
+import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {
@@ -97,7 +90,7 @@ export class Mutex {
 
   /** Resolves with null instead of waiting if the lock is held or has waiters. Otherwise like {@link Mutex.acquire}. */
   async tryAcquire(options: AcquireOptions = {}): Promise<Grant | null> {
-    return this.#try(options);
+    return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
   }
 
   /**
@@ -107,10 +100,7 @@ export class Mutex {
    */
   run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
     return (
-      this.#refusal(options) ??
-      runUnder(this.#deps, { keys: this.keys, body, options }, (own) =>
-        needsLaterStart(own) ? this.acquireToRun(own) : this.acquire(own),
-      )
+      this.#refusal(options) ?? runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(own))
     );
   }
 
@@ -123,19 +113,13 @@ export class Mutex {
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
     return (
       this.#refusal(options) ??
-      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) =>
-        needsLaterStart(own) ? this.#try(own, { startsLater: true }) : this.tryAcquire(own),
-      )
+      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(own))
     );
   }
 
-  /** @internal @hidden Acquires the lock for `runUnder`. */
+  /** @internal @hidden Acquires the lock for `once`. */
   async acquireToRun(options: AcquireOptions, hooks?: AcquireHooks): Promise<Grant> {
-    return this.#acquireWith(acquireGrant, options, { ...hooks, startsLater: true });
-  }
-
-  async #try(options: AcquireOptions, hooks?: AcquireHooks): Promise<Grant | null> {
-    return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options, hooks);
+    return this.#acquireWith(acquireGrant, options, hooks);
   }
 
   /** A cached lock needs no request. */
@@ -155,13 +139,12 @@ export class Mutex {
     if (copy.read !== undefined) copy.read = keysToRead(copy.read);
     const take = async (own: AcquireOptions): Promise<Result | Grant> => {
       if (this.#cache === undefined || own.read === undefined)
-        return (await this.#cache?.take(own, spec.startsLater)) ?? acquire(this.#deps, spec, own);
+        return (await this.#cache?.take(own)) ?? acquire(this.#deps, spec, own);
       // The read of a cached lock uses some of the timeout.
       checkMs('timeout', own.timeout ?? Infinity);
       const left = timeLeft(this.#deps.clock, own, 1);
       return (
-        (await this.#cache.take(own, spec.startsLater)) ??
-        acquire(this.#deps, spec, { ...own, timeout: left().timeout ?? Infinity })
+        (await this.#cache.take(own)) ?? acquire(this.#deps, spec, { ...own, timeout: left().timeout ?? Infinity })
       );
     };
     if (this.#waitsForOwn) {

@@ -2,7 +2,7 @@
 import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
-import type { AcquireOptions, GrantDeps } from './acquire.js';
+import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
 import { reportLateError } from '../runtime/late-errors.js';
@@ -48,7 +48,6 @@ interface RunCall<Result> extends Pick<Task, 'isRecorded'> {
 
 /** The steps that lead to the start of a callback. */
 interface Start<Result, Acquired> {
-  /** Must acquire with `startsLater` if `needsLaterStart`. */
   readonly acquire: (options: AcquireOptions) => Promise<Acquired>;
   readonly start: (grant: Acquired) => Promise<Result>;
   readonly isSteal?: boolean | undefined;
@@ -66,11 +65,6 @@ class LockTask implements Task {
   stop(reason: unknown): void {
     this.grant.requestStop(reason);
   }
-}
-
-/** Only a lock-delay depends on `startsLater`. Other calls use the public `acquire`, which an application's tests may stub. */
-export function needsLaterStart({ lockDelay }: AcquireOptions): boolean {
-  return lockDelay !== undefined;
 }
 
 /** Calls `acquire`, runs the callback, and then releases the lock. */
@@ -112,7 +106,8 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 ): Promise<Result> {
   const { signal, lease, timeout = Infinity } = options;
   const calledAt = clock.now();
-  for (let next = options; ; next = { ...options, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
+  const first = options.lockDelay === undefined ? options : { ...options, [STARTS_LATER]: true };
+  for (let next = first; ; next = { ...first, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
     tasks.assertMayStart();
     const grant = await acquire(next).catch((error: unknown) => {
       // A request in flight has an unknown outcome, but the client withdraws it, and the callback has not started.

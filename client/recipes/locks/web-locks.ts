@@ -79,7 +79,7 @@ export class WebLocks {
   async #request(request: LockRequest): Promise<unknown> {
     const { name, mode, ifAvailable, steal, callback } = request;
     const options = ifAvailable ? { timeout: this.#deps.timeoutMs, ...request.options } : request.options;
-    const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal, startsLater: true } as const;
+    const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal } as const;
     this.#nameKinds.use('mutex', name);
     const abandoned = createDeferred<never>();
     let lock: WebLock | undefined;

@@ -4,6 +4,7 @@
  */
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { put } from '../../api/txn.js';
+import { leaseGrant, randomLeaseId } from '../../wire/lease-wire.js';
 import type { RangeMirror } from '../runtime/range-mirror.js';
 import type { Worker } from '../runtime/worker.js';
 
@@ -11,12 +12,14 @@ const DEPARTED = 'departed/';
 
 /** Gives up `indexes`, in the time that the worker has to revoke its lease. After a failure, the reservation remains. */
 export function announceDeparture({ deps, lease }: Worker, prefix: string, indexes: readonly number[]): void {
-  const write = put(`${prefix}${DEPARTED}${lease.id}`, JSON.stringify({ indexes }), { ttl: lease.ttlMs });
-  deps
-    .txn()
-    .then(write)
-    .commit({ timeout: Math.min(deps.timeoutMs, lease.ttlMs) })
-    .catch(() => undefined);
+  // The option `ttl` would share a lease, whose grant has a longer timeout and would delay `close`.
+  const id = randomLeaseId(deps.random);
+  const write = put(`${prefix}${DEPARTED}${lease.id}`, JSON.stringify({ indexes }), { lease: id });
+  const options = { timeout: Math.min(deps.timeoutMs, lease.ttlMs) };
+  void Promise.allSettled([
+    deps.caller.call(leaseGrant(lease.ttlMs, id), options),
+    deps.txn().then(write).commit(options),
+  ]);
 }
 
 /** Returns whether any free partition has a former owner that may still return. */

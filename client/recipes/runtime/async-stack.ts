@@ -2,7 +2,6 @@
  * Finds out which functions await the current one, from V8's async stack trace. An async context cannot show that,
  * because it also passes to the timers and signal handlers that a function registers.
  */
-import { AsyncResource } from 'node:async_hooks';
 
 const FRAMES_MAX = 500;
 
@@ -28,17 +27,16 @@ export function isAwaitedByHandler(): boolean {
 
 /**
  * Returns a promise that calls `wait` for each of its handlers. The trace inside `wait` then continues into that handler,
- * whereas it ends at an ordinary promise with several handlers. `wait` runs in the current async context, and must
+ * whereas it ends at an ordinary promise with several handlers. `wait` must
  * settle like `result`, the promise of an async function.
  */
 export function tracePerHandler(result: Promise<void>, wait: () => Promise<void>): Promise<void> {
-  const waitInContext = AsyncResource.bind(wait);
   // The global `Promise` may be that of Bluebird, which allows no subclass.
   const NativePromise = result.constructor as PromiseConstructor;
   class TracedPromise extends NativePromise<void> {
     static override readonly [Symbol.species] = NativePromise;
     // oxlint-disable-next-line unicorn/no-thenable -- `await` skips the `then` of a native promise, but calls that of a subclass
-    override then: Promise<void>['then'] = (onResolved, onRejected) => waitInContext().then(onResolved, onRejected);
+    override then: Promise<void>['then'] = (onResolved, onRejected) => wait().then(onResolved, onRejected);
   }
   return new TracedPromise((resolve) => resolve(result));
 }

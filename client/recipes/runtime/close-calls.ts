@@ -22,6 +22,7 @@ export interface CloseCall<Task> {
 
 export class CloseCalls<Task extends object> {
   readonly #pending = new Set<CloseCall<Task>>();
+  readonly #handling = new WeakSet<Task>();
   readonly #returned = new WeakSet<Task>();
   readonly #unfinished = new WeakSet<Task>();
   readonly #expired = new WeakSet<Task>();
@@ -34,6 +35,16 @@ export class CloseCalls<Task extends object> {
 
   hasCaller(task: Task): boolean {
     return [...this.#pending].some(({ callers }) => callers.includes(task));
+  }
+
+  markHandled(call: CloseCall<Task>): void {
+    call.isHandled = true;
+    for (const task of call.callers) this.#handling.add(task);
+  }
+
+  /** Whether code that `task` has started waits or has waited for `close`. */
+  hasHandler(task: Task): boolean {
+    return this.#handling.has(task);
   }
 
   /** Marks the calls of `task`, by default of all tasks, as overdue. Returns the callers that may now return. */

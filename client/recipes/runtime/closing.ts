@@ -1,4 +1,5 @@
 /** The effects of `client.close` that depend on what a running callback awaits. See docs/guides/shutdown.md. */
+import { AsyncResource } from 'node:async_hooks';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Caller } from '../../calls/caller.js';
 import { waitAtMost } from '../../calls/waiting.js';
@@ -118,7 +119,8 @@ export class Closing {
   }
 
   #callInCallback(isFirst: boolean): Promise<void> {
-    const callers = this.#deps.tasks.callers();
+    const { tasks } = this.#deps;
+    const callers = tasks.callers();
     // A handler exits or tears the application down next, so a timeout must not leave the client open for it.
     const resolvesEarly = !callers.some(hasSignalHandler) && staysOpenFor(callers, isFirst);
     const isInHandler = isInTimerOrProcessEvent();
@@ -126,12 +128,18 @@ export class Closing {
     const call: CloseCall<Task> = { callers, resolvesEarly, isOverdue, isHandled: false, awaiting: [] };
     const decided = createDeferred<void>();
     const result = this.#waitInCallback(call, isFirst, decided);
-    return tracePerHandler(result, async () => {
-      call.isHandled = true;
+    const wait = AsyncResource.bind(async () => {
+      tasks.closeCalls.markHandled(call);
       if (isInHandler && call.awaiting.length === 0) call.resolvesEarly = false;
       await this.#untilAwaited(call, decided);
       if (call.awaiting.length > 0) call.resolvesEarly = resolvesEarly;
       await result;
+    });
+    return tracePerHandler(result, () => {
+      const current = tasks.callers();
+      // A callback that awaits the stored promise of another callback makes a call of its own.
+      const isForeign = current.length > 0 && callers.some((task) => isRecorded(task) && !current.includes(task));
+      return isForeign ? this.#callInCallback(false) : wait();
     });
   }
 

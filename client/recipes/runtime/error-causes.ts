@@ -19,7 +19,7 @@ export function carriedCauses(error: unknown, state: ClientState, lease: Lease, 
   };
   // Overload and the outage of another client do not count.
   const isOutage = (one: unknown): boolean => {
-    if (!wasTaken && aroseInside(one, 'unavailable', lease.recoverySerial)) return true;
+    if (!wasTaken && aroseInside(one, 'unavailable', lease.stalls.recoverySerial)) return true;
     if (isConnected && !lease.isInGrace) return false;
     return isInGrace(one) || (isUnavailable(one) && (one.code !== 'DEADLINE_EXCEEDED' || !isConnected));
   };

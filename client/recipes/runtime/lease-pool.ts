@@ -3,10 +3,10 @@
  * locks with the same terms share one lease. An unused lease is revoked after a while, and a lost
  * lease at once. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
  */
-import type { Lease, PooledLease } from '../../api/lease.js';
+import { type Lease, type Leases, POOLED, type PooledLease } from '../../api/lease.js';
 import { withTimeout } from '../../calls/waiting.js';
 import type { LeaseId } from '../../core/ids.js';
-import type { LeaseTerms } from '../../core/lease-terms.js';
+import { grantOptionsOf, type LeaseTerms } from '../../core/lease-terms.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -36,10 +36,6 @@ interface LeaseKind {
 export interface TakeOptions extends LeaseKind {
   /** Called if the lease request is still in flight, to send a request that uses the lease right behind it. */
   readonly sendEarly?: ((lease: LeaseId) => EarlyRequest | undefined) | undefined;
-}
-
-export interface LeaseSource {
-  grantWith(terms: LeaseTerms, options: { readonly timeout: number }, pooled: PooledLease): Promise<Lease>;
 }
 
 interface EarlyRequest {
@@ -74,7 +70,7 @@ export interface LeaseUse {
 }
 
 export class LeasePool {
-  readonly #leases: LeaseSource;
+  readonly #leases: Pick<Leases, 'grant'>;
   readonly #deps: RetryDeps;
   /** The leases that accept further users. The first one gets them, so that the others become unused. */
   readonly #byKey = new Map<Shared['key'], Set<Shared>>();
@@ -85,7 +81,7 @@ export class LeasePool {
   #waiting = 0;
   #isClosed = false;
 
-  constructor(leases: LeaseSource, deps: RetryDeps, grantMs: number) {
+  constructor(leases: Pick<Leases, 'grant'>, deps: RetryDeps, grantMs: number) {
     this.#leases = leases;
     this.#deps = deps;
     this.#grantMs = grantMs;
@@ -213,7 +209,8 @@ export class LeasePool {
   /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
   async #grant(terms: LeaseTerms, pooled: PooledLease): Promise<Lease> {
     try {
-      return await this.#leases.grantWith(terms, { timeout: Math.min(this.#grantMs, terms.ttl) }, pooled);
+      const options = { ...grantOptionsOf(terms), timeout: Math.min(this.#grantMs, terms.ttl), [POOLED]: pooled };
+      return await this.#leases.grant(options);
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST') && !isQuorateError(error, 'LEASE_AT_RISK')) throw error;
       throw new QuorateError('DEADLINE_EXCEEDED', {

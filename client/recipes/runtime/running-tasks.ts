@@ -231,11 +231,10 @@ export class RunningTasks {
     this.#stopObserving?.();
   }
 
-  /** Marks the recorded work as unfinished that is still running, and has not called `close`. */
+  /** Marks the recorded work as unfinished that is still running, and does not wait for `close`. */
   abandonBystanders(): void {
     for (const task of this.#running)
-      if (task.isRecorded === true && !this.#closers.has(task) && !this.closeCalls.hasCaller(task))
-        this.closeCalls.markUnfinished(task);
+      if (task.isRecorded === true && !this.closeCalls.hasHandler(task)) this.closeCalls.markUnfinished(task);
   }
 
   /** Throws the reason of `stopSignal` if the given or current task has returned too late after a call of `close`. */

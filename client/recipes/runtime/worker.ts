@@ -2,14 +2,14 @@
 import { isName, NAME_BYTES_MAX } from '#common/recipes/fields.js';
 import type { Lease, Leases } from '../../api/lease.js';
 import type { Watch } from '../../api/watch.js';
-import type { CallOptions, ClientState } from '../../calls/caller.js';
+import type { Caller, CallOptions, ClientState } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import type { Revision } from '../../core/ids.js';
-import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
+import { grantOptionsOf, type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
 import { invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
@@ -30,6 +30,7 @@ import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
 
 export interface WorkDeps extends RecipeDeps {
+  readonly caller: Pick<Caller, 'call'>;
   readonly leases: Leases;
   readonly history: Pick<History, 'clusterId' | 'replacedAt'>;
   readonly admission: Admission;
@@ -243,7 +244,7 @@ async function runPeriods(
     for (let losses = 1; !signal.aborted; losses += 1) {
       try {
         lease = await sendUntilDone(deps, name, signal, () =>
-          leases.grantWith(terms, { timeout: Math.min(innerTimeoutMs(deps), terms.ttl), signal }),
+          leases.grant({ ...grantOptionsOf(terms), timeout: Math.min(innerTimeoutMs(deps), terms.ttl), signal }),
         );
         await runPeriod(new Worker(deps, lease, name, task), work);
       } catch (error) {

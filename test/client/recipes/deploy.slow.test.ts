@@ -192,6 +192,22 @@ describe('a job that outlasts its own call of client.close', () => {
     expect([await IS_DONE.queue(other), down.signal.reason]).toEqual([false, 0]);
   });
 
+  it('is not recorded if another callback awaits that call, and then tears down', async () => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    const down = new AbortController();
+    let closing: Promise<void> | undefined;
+    const tearDown = async (): Promise<void> => {
+      await sleep(2_000);
+      await closing;
+      down.abort();
+    };
+    client.mutex('m').run(tearDown).catch(noop);
+    await cluster.advance(500);
+    void ROWS.queue.run(client, () => ((closing = client.close()), aborted(down.signal)), {});
+    await cluster.advance(20_000);
+    expect([await IS_DONE.queue(other), down.signal.aborted]).toEqual([false, true]);
+  });
+
   it('gets the timeout again if no code waits for that call', async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     await cluster.advanceUntil(ROWS.queue.run(client, () => (void client.close(), sleep(8_000)), {}));

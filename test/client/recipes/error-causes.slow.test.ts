@@ -168,3 +168,40 @@ it('records a finished job although its consumer stops during the outage', async
   await run(() => sleep(1_000), faults.outage);
   expect(await client.queue('q').stats()).toMatchObject({ ready: 0, active: 0, dead: 0 });
 });
+
+it('closes an isolated partition worker within its TTL', async () => {
+  const { cluster, client } = await startWithClients();
+  void client.partitions('p', { count: 2 }).run(({ signal }) => aborted(signal), { ttl: 3_000 });
+  await cluster.advance(3_000);
+  cluster.isolate(client);
+  await cluster.advance(15_000);
+  const since = cluster.now;
+  await cluster.advanceUntil(client.close({ timeout: 30_000 }));
+  expect(cluster.now - since).toBeLessThan(3_100);
+});
+
+it("logs a leader's own error if close ends its outageGrace", async () => {
+  const { cluster, sleep } = await startWithClients();
+  const warnings: string[] = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (message: string) => void warnings.push(message) };
+  const client = await cluster.connect('leader', { logger });
+  await RECIPES.term(client, () => sleep(13_000).then(throwOwn), GRACE);
+  await cluster.advance(500);
+  cluster.isolate(client);
+  await cluster.advance(15_000);
+  await cluster.advanceUntil(client.close());
+  expect(warnings.filter((message) => message.includes('was terminated'))).toHaveLength(1);
+});
+
+it('ends a hung job at last although every renewal is late', async () => {
+  const { cluster, client } = await startWithClients();
+  const hasFailed = await RECIPES.job(client, never, { outageGrace: 20_000, jobTimeout: 20_000 });
+  await cluster.advance(500);
+  for (let round = 0; round < 12; round += 1) {
+    cluster.pause(client);
+    await cluster.advance(6_000);
+    cluster.resume(client);
+    await cluster.advance(100);
+  }
+  expect(await hasFailed()).toBe(true);
+});

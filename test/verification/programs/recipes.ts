@@ -77,7 +77,7 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
     },
     async once(callback) {
       const { ttl, ...others } = options;
-      // A process that is behind asks for the newest stored result first.
+      // A process that is behind requests the newest stored result first.
       const key = Math.max(nextKey, service.results.size - 1);
       const result = await client.once(`${name}-${key}`, (grant) => callback(owned(grant, key)), {
         ...others,

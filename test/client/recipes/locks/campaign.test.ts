@@ -41,7 +41,7 @@ class Setup {
       writes: { begun: 0, unknownOutcomes: 0, settled: () => undefined },
       close: async () => undefined,
     };
-    const pool = new LeasePool({ grantWith: async () => lease() }, this, 5_000);
+    const pool = new LeasePool({ grant: async () => lease() }, this, 5_000);
     const name = Buffer.from('election/n');
     const deps = {
       caller,

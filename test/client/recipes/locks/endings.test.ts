@@ -274,8 +274,8 @@ describe('client.once before the start of its function', () => {
     const { cluster, client, sleep } = await startWithClients();
     await new Promise((started) => void client.mutex('m').run((lock) => (started(lock), sleep(1_000))));
     // The lease of the lock arrives together with the grant.
-    const grant = client.lease.grantWith.bind(client.lease);
-    client.lease.grantWith = (...args) => grant(...args).finally(() => void client.close());
+    const grant = client.lease.grant.bind(client.lease);
+    client.lease.grant = (...args) => grant(...args).finally(() => void client.close());
     expect(await errorOf(cluster, client.once('k', never, { lockTtl: 5_000 }))).toMatchObject({
       code: 'CLOSED',
       outcome: 'notApplied',

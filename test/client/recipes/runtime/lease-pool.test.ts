@@ -18,8 +18,8 @@ class Setup {
   readonly pool: LeasePool;
 
   constructor() {
-    const leases: Pick<Leases, 'grantWith'> = {
-      grantWith: (_terms, { timeout }) =>
+    const leases: Pick<Leases, 'grant'> = {
+      grant: ({ timeout }) =>
         new Promise((resolve, reject) => {
           const answer = (lease: Lease | QuorateError): void =>
             lease instanceof QuorateError ? reject(lease) : resolve(lease);
