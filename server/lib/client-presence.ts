@@ -44,12 +44,7 @@ export class ClientPresence {
     this.#wasCalled = true;
   }
 
-  /** Whether a call is waiting, as for a lock. That does not prove that its client is still reachable. */
-  get hasOpenCalls(): boolean {
-    return this.#openCalls > 0;
-  }
-
-  /** Like `called`. The call is open until the returned idempotent function is called. */
+  /** Like `called`, until the returned idempotent function is called. A call can wait long, as for a lock. */
   openCall(): () => void {
     let open = 1;
     this.called();
@@ -91,6 +86,6 @@ export class ClientPresence {
       }
       if (isActive) return this.#clock.now() - tracked.since;
     }
-    return wasCalled ? 0 : undefined;
+    return wasCalled || this.#openCalls > 0 ? 0 : undefined;
   }
 }

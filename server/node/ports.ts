@@ -71,8 +71,6 @@ export interface ClientReport {
   readonly kind: 'clientReport';
   /** The age of the oldest active client connection, or 0 if there were only new calls. */
   readonly connectedMs: number;
-  /** Whether the sender has only open calls whose clients have sent nothing. */
-  readonly isSilent: boolean;
 }
 
 /** A member's heap, which the leader must not overfill. */

@@ -25,49 +25,19 @@ it('the leader ends the lock of an isolated holder after its TTL, while another 
   expect(await other.mutex('m').tryAcquire()).toBeTruthy();
 });
 
-describe('with short runs of a script as the only other clients, an absent holder', () => {
-  async function start() {
-    const cluster = await startCluster();
-    const holder = await cluster.connect('holder');
-    const lock = await holder.mutex('m').acquire(OPTIONS);
-    cluster.isolate(holder);
-    /** Resolves with whether the run has got the lock. */
-    const run = async (name = 'm', end = 'close'): Promise<boolean> => {
-      await cluster.advance(15_000);
-      const client = await cluster.connect(`run at ${cluster.now}`);
-      const held = await client.mutex(name).tryAcquire();
-      if (end === 'close') await cluster.advanceUntil(client.close());
-      else cluster.kill(client);
-      return held !== null;
-    };
-    return { cluster, holder, lock, run };
+it('a live holder keeps its lock although short requests for it bypass the outage', async () => {
+  const cluster = await startCluster();
+  const holder = await cluster.connect('holder');
+  const lock = await holder.mutex('m').acquire(OPTIONS);
+  cluster.isolate(holder);
+  for (let run = 0; run < 4; run += 1) {
+    await cluster.advance(15_000);
+    const script = await cluster.connect(`run ${run}`);
+    expect(await script.mutex('m').tryAcquire()).toBeNull();
+    await cluster.advanceUntil(script.close());
   }
-
-  it('loses its lock to the third run', async () => {
-    const { run } = await start();
-    expect([await run(), await run(), await run()]).toEqual([false, false, true]);
-  });
-
-  it.each([
-    ['request another lock', 'other', 'close'],
-    ['lose their connections', 'm', 'kill'],
-  ])('keeps its lock if the runs %s', async (_, name, end) => {
-    const { cluster, lock, run } = await start();
-    for (let count = 0; count < 4; count += 1) await run(name, end);
-    cluster.heal();
-    await expect(cluster.advanceUntil(lock.whenHeld())).resolves.toBeUndefined();
-  });
-
-  it('keeps its lock after one run in each of several outages', async () => {
-    const { cluster, holder, lock, run } = await start();
-    for (let outage = 0; outage < 3; outage += 1) {
-      cluster.isolate(holder);
-      await run();
-      await cluster.advance(30_000);
-      cluster.heal();
-      await expect(cluster.advanceUntil(lock.whenHeld())).resolves.toBeUndefined();
-    }
-  });
+  cluster.heal();
+  await expect(cluster.advanceUntil(lock.whenHeld())).resolves.toBeUndefined();
 });
 
 describe('after an outage that is longer than the TTL of a session', () => {

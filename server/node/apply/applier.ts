@@ -164,7 +164,7 @@ export class Applier {
     if (applied.grantNames !== undefined) this.#deps.changes.grantsChanged(applied.grantNames, applied.writes);
     if (command.kind === 'changeAuth') this.#deps.changes.authChanged();
     this.#deps.changes.applied(command, applied, { caller, stamp, index: entry.index });
-    if (applied.isReplay !== true) this.#deps.leases.applied(entry.index, command, applied, stamp);
+    if (applied.isReplay !== true) this.#deps.leases.applied(entry.index, command, applied);
     this.#deps.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);
   }
 

@@ -4,8 +4,7 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 import type { ClientReport, PeerTransport } from '../ports.js';
-import { Outages } from './outages.js';
-import { REPORT_MS } from './silences.js';
+import { Outages, REPORT_MS } from './outages.js';
 
 export interface ClientReportsDeps {
   readonly raft: Pick<Raft, 'id' | 'leader' | 'conf'>;
@@ -35,8 +34,8 @@ export class ClientReports {
     }, REPORT_MS);
   }
 
-  receive(from: NodeId, report: ClientReport): void {
-    this.outages.reported(from, report, this.#deps.clock.now());
+  receive(from: NodeId, { connectedMs }: ClientReport): void {
+    this.outages.reported(from, connectedMs, this.#deps.clock.now());
   }
 
   stop(): void {
@@ -46,10 +45,9 @@ export class ClientReports {
   #report(): void {
     const { raft, transport } = this.#deps;
     const connectedMs = this.presence.check();
-    const isSilent = connectedMs === undefined;
     // The clients of a member without a leader cannot renew their leases.
-    if ((isSilent && !this.presence.hasOpenCalls) || raft.leader === 0n) return;
-    const report: ClientReport = { kind: 'clientReport', connectedMs: Math.ceil(connectedMs ?? 0), isSilent };
+    if (connectedMs === undefined || raft.leader === 0n) return;
+    const report: ClientReport = { kind: 'clientReport', connectedMs: Math.ceil(connectedMs) };
     for (const id of raft.conf.voters) {
       if (id === raft.id) this.receive(id, report);
       else transport.send(id, report);

@@ -16,10 +16,10 @@ import { assert } from '#common/assert.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ProposeResult } from '../../raft/raft.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import type { Command, LeaseCheckpointCommand, LeaseGranted, Stamp } from '../../state/model/command.js';
+import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.js';
+import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied, LeaseInfo } from '../../state/model/result.js';
 import type { LeaseRequest, LeaseTime } from '../ports.js';
-import { Contenders, type ContendersDeps } from './contenders.js';
 import { Disconnects, type DisconnectsDeps } from './disconnects.js';
 import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
 import { LIMITS } from '../limits.js';
@@ -32,7 +32,8 @@ export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
   refused(): void;
 }
 
-export interface KeeperDeps extends DisconnectsDeps, ContendersDeps {
+export interface KeeperDeps extends DisconnectsDeps {
+  readonly leases: LeaseView;
   readonly outages: Outages;
   /** Appends to this member's own log. It never forwards to another leader. */
   readonly propose: (command: Command) => ProposeResult;
@@ -52,7 +53,6 @@ export class LeaseKeeper {
   readonly #disconnects: Disconnects;
   /** The leases that are past their deadline and wait for their clients after an outage. */
   readonly #waiting = new Set<bigint>();
-  readonly #contenders: Contenders;
   /** The inherited leases that have no deadline under this leader yet. Undefined once all have one. */
   #untimed: Iterator<LeaseInfo> | undefined;
   /** All lease renewals and TTL queries that have no response yet. */
@@ -85,7 +85,6 @@ export class LeaseKeeper {
     this.#deps = deps;
     this.term = deps.term;
     this.#disconnects = new Disconnects(deps);
-    this.#contenders = new Contenders(deps, this.#waiting);
     this.#since = deps.clock.now();
     this.#untimed = deps.leases.all();
     this.#nextCheckpointAt = this.#since + deps.checkpointMs;
@@ -153,9 +152,8 @@ export class LeaseKeeper {
   }
 
   /** Tracks granted and revoked leases, and completes this leader's expiry and checkpoint proposals. */
-  applied(index: LogIndex, command: Command, applied: Applied, stamp?: Stamp): void {
-    if (this.#waiting.size > 0) this.#contenders.applied(command, applied, stamp, this.#deps.clock.now());
-    if (!applied.outcome.ok) return;
+  applied(index: LogIndex, command: Command, { outcome }: Applied): void {
+    if (!outcome.ok) return;
     // The members report no clients before the first such lease, and that silence is no outage for it.
     if (command.kind === 'leaseGrant' && command.outageGraceMs !== undefined)
       this.#deps.outages.active(this.#deps.clock.now());
@@ -271,7 +269,7 @@ export class LeaseKeeper {
     const now = this.#deps.clock.now();
     if (lease.outageGraceMs !== undefined && isLateAt(now, lease, timed))
       this.#deps.outages.arrivedLate(caller, this.#deps.leases.withOutageGrace, now);
-    if (this.#endWait(id) || now < timed.deadline) timed.deadline = now + lease.ttlMs;
+    if (this.#waiting.delete(id) || now < timed.deadline) timed.deadline = now + lease.ttlMs;
   }
 
   #timeSlice(): void {
@@ -285,7 +283,7 @@ export class LeaseKeeper {
   #ended(id: bigint): void {
     this.#deadlines.remove(id);
     this.#disconnects.forget(id);
-    this.#endWait(id);
+    this.#waiting.delete(id);
     for (const waiting of [this.#expiry?.waiting, this.#clearing]) {
       const requests = waiting?.get(id) ?? [];
       waiting?.delete(id);
@@ -299,22 +297,15 @@ export class LeaseKeeper {
   #waitForClient(timed: TimedLease, now: number): boolean {
     const lease = this.#deps.leases.get(timed.id);
     if (lease?.outageGraceMs === undefined) return false;
-    const contention = this.#contenders.of(lease.id);
-    const wanted = this.#deps.outages.waitUntil(lease.ttlMs, this.#lastRenewal(lease, timed), contention, now);
+    const wanted = this.#deps.outages.waitUntil(lease.ttlMs, this.#lastRenewal(lease, timed), now);
     const until = Math.min(wanted, timed.deadline + lease.outageGraceMs);
     if (until <= now || this.#disconnects.due.has(lease.id)) {
-      this.#endWait(lease.id);
+      this.#waiting.delete(lease.id);
       return false;
     }
     this.#waiting.add(lease.id);
     this.#deadlines.requeue(timed, until);
     return true;
-  }
-
-  /** Returns whether the lease was waiting. */
-  #endWait(id: bigint): boolean {
-    this.#contenders.forget(id);
-    return this.#waiting.delete(id);
   }
 
   /** Reports a late renewal, unless the previous one was late too: a client that is always late is not returning. */
@@ -323,7 +314,7 @@ export class LeaseKeeper {
     const isLate = isLateAt(now, lease, timed);
     if (isLate && !timed.wasLate) this.#deps.outages.renewedLate(lease.ttlMs, this.#lastRenewal(lease, timed), now);
     timed.wasLate = isLate;
-    this.#endWait(lease.id);
+    this.#waiting.delete(lease.id);
   }
 
   /** Returns the time of the last renewal or the grant. For an inherited lease, it is the earliest possible time. */

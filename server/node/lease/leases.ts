@@ -6,7 +6,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { QuorateError } from '../../lib/quorate-error.js';
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
-import type { Command, Stamp } from '../../state/model/command.js';
+import type { Command } from '../../state/model/command.js';
 import type { Applied } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { Origin } from '../codec/command-codec.js';
@@ -26,7 +26,7 @@ export interface LeasesDeps {
   readonly boot: number;
   /** Returns the current state machine and the last applied entry. */
   readonly state: () => {
-    readonly machine: Pick<StateMachine, 'leases' | 'grants' | 'sessions'>;
+    readonly machine: Pick<StateMachine, 'leases' | 'sessions'>;
     readonly applied: EntryId;
   };
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
@@ -78,8 +78,8 @@ export class Leases {
     this.#requests.add(request, deadline, waiter);
   }
 
-  applied(index: LogIndex, command: Command, applied: Applied, stamp?: Stamp): void {
-    if (this.#isKeeperCurrent()) this.#keeper?.applied(index, command, applied, stamp);
+  applied(index: LogIndex, command: Command, applied: Applied): void {
+    if (this.#isKeeperCurrent()) this.#keeper?.applied(index, command, applied);
   }
 
   /** Handles lease requests from a follower, or lease responses from the leader. */
@@ -156,7 +156,6 @@ export class Leases {
     this.#keeper = new LeaseKeeper({
       term: raft.term,
       leases: machine.leases,
-      grants: machine.grants,
       clock,
       propose,
       read,

@@ -3,12 +3,14 @@
  * never depends on it. Followers keep the same record, so that a new leader can distinguish an election from an outage.
  */
 import type { NodeId } from '../../raft/types.js';
-import type { ClientReport } from '../ports.js';
-import type { Contention } from './contenders.js';
-import { CURRENT_MS, Silences } from './silences.js';
 
+/** The interval at which a member with active clients reports them. */
+export const REPORT_MS = 250;
+/** A report is current for this long, so a shorter silence is never an outage. */
+const CURRENT_MS = 4 * REPORT_MS;
 /** Clients are still returning while their late renewals are less than this far apart. */
 const RETURN_GAP_MS_MAX = 5_000;
+const SILENCES_MAX = 64;
 /** The cluster is congested if the late clients number at least this many, and this share of the leases with a grace. */
 const LATE_CLIENTS_MIN = 8;
 const LATE_SHARE_MIN = 0.05;
@@ -16,9 +18,9 @@ const LATE_SHARE_MIN = 0.05;
 const LONG_SILENCE_MS = 60_000;
 
 export class Outages {
-  readonly #silences = new Silences();
-  /** The silences in which no HTTP request was open either. */
-  readonly #silencesWithoutHttp = new Silences();
+  #activeAt = -Infinity;
+  /** The past periods without any client, oldest first. Each is longer than all later ones. */
+  #silences: readonly { readonly ms: number; readonly endedAt: number }[] = [];
   /** For each member, its last report and the start of its oldest active connection. */
   readonly #reports = new Map<NodeId, { readonly at: number; readonly connectedAt: number }>();
   #lateRenewalAt = -Infinity;
@@ -28,26 +30,28 @@ export class Outages {
 
   /** Records that a client has reached the cluster within the last report interval. */
   active(now: number): void {
-    this.#silences.active(now);
-    this.#silencesWithoutHttp.active(now);
+    const ms = now - this.#activeAt;
+    this.#activeAt = now;
+    if (ms <= CURRENT_MS) return;
+    const longer = this.#silences.filter((silence) => silence.ms > ms);
+    this.#silences = [...longer, { ms, endedAt: now - REPORT_MS }].slice(-SILENCES_MAX);
   }
 
-  /** Whether no client has reached the cluster for a long time. */
-  isSilent(now: number): boolean {
-    return this.#silences.currentMs(now) > LONG_SILENCE_MS;
-  }
-
-  reported(member: NodeId, { connectedMs, isSilent }: ClientReport, now: number): void {
-    if (isSilent) return this.#silencesWithoutHttp.active(now);
+  /** Records that `member` has an active client whose connection is `connectedMs` old. */
+  reported(member: NodeId, connectedMs: number, now: number): void {
     this.active(now);
     this.#reports.set(member, { at: now, connectedAt: now - connectedMs });
     for (const [id, { at }] of this.#reports) if (now - at > CURRENT_MS) this.#reports.delete(id);
   }
 
+  /** Whether no client has reached the cluster for a long time. */
+  isSilent(now: number): boolean {
+    return now - this.#activeAt > LONG_SILENCE_MS;
+  }
+
   /** Records a late renewal. It counts only if an outage since the previous one, at `renewedAt`, explains it. */
   renewedLate(ttlMs: number, renewedAt: number, now: number): void {
-    const returnedAt = Math.max(this.#congestedAt, this.#silences.endedAt(ttlMs, now));
-    if (this.#wasInterrupted(renewedAt, returnedAt)) this.#lateRenewalAt = now;
+    if (this.#wasInterrupted(ttlMs, renewedAt, now)) this.#lateRenewalAt = now;
   }
 
   /**
@@ -66,19 +70,21 @@ export class Outages {
   }
 
   /** Returns the earliest expiry of a lease that was last renewed at `renewedAt`. Call it again at that time. */
-  waitUntil(ttlMs: number, renewedAt: number, { blocksHttp, leftAgainAt }: Contention, now: number): number {
-    const usual = this.#silences.endedAt(ttlMs, now);
-    const withoutHttp = this.#silencesWithoutHttp.endedAt(ttlMs, now);
-    const silentUntil = withoutHttp < usual && blocksHttp() ? withoutHttp : usual;
-    // The pauses between contenders are no outages, unless the late return of another holder has proved one.
-    const outageUntil = this.#lateRenewalAt > renewedAt ? silentUntil : Math.min(silentUntil, leftAgainAt);
-    const returnedAt = Math.max(this.#congestedAt, outageUntil);
-    if (!this.#wasInterrupted(renewedAt, returnedAt)) return now;
-    return Math.max(returnedAt + ttlMs, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
+  waitUntil(ttlMs: number, renewedAt: number, now: number): number {
+    if (!this.#wasInterrupted(ttlMs, renewedAt, now)) return now;
+    return Math.max(this.#returnedAt(ttlMs, now) + ttlMs, this.#lateRenewalAt + Math.min(ttlMs, RETURN_GAP_MS_MAX));
   }
 
-  /** Whether an outage ended after `since`, or all clients have lost their connections, as in the restart of a proxy. */
-  #wasInterrupted(since: number, returnedAt: number): boolean {
-    return returnedAt > since || ![...this.#reports.values()].some(({ connectedAt }) => connectedAt <= since);
+  /** Whether all clients were silent after `since`, or all have lost their connections, as in the restart of a proxy. */
+  #wasInterrupted(ttlMs: number, since: number, now: number): boolean {
+    if (this.#returnedAt(ttlMs, now) > since) return true;
+    return ![...this.#reports.values()].some(({ connectedAt }) => connectedAt <= since);
+  }
+
+  /** Returns the end of the last congestion or silence beyond a renewal interval, or its earliest end if it continues. */
+  #returnedAt(ttlMs: number, now: number): number {
+    const toleratedMs = Math.max(ttlMs / 3, CURRENT_MS);
+    if (now - this.#activeAt > toleratedMs) return now - REPORT_MS;
+    return Math.max(this.#congestedAt, this.#silences.findLast(({ ms }) => ms > toleratedMs)?.endedAt ?? -Infinity);
   }
 }

@@ -188,7 +188,7 @@ function toWire(message: Exclude<PeerMessage, { readonly kind: 'raft' }>): WireF
       return { $case: 'clockResponse', value };
     }
     case 'clientReport':
-      return { $case: 'clientReport', value: { connectedMs: BigInt(message.connectedMs), isSilent: message.isSilent } };
+      return { $case: 'clientReport', value: { connectedMs: BigInt(message.connectedMs) } };
     case 'heapReport':
       return {
         $case: 'heapReport',
@@ -329,9 +329,7 @@ export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
       return [{ kind: 'clockResponse', boot: safeInteger(boot), sentAt, ...times }];
     }
     case 'clientReport':
-      return [
-        { kind: 'clientReport', connectedMs: safeInteger(frame.value.connectedMs), isSilent: frame.value.isSilent },
-      ];
+      return [{ kind: 'clientReport', connectedMs: safeInteger(frame.value.connectedMs) }];
     case 'heapReport': {
       const { limitBytes, otherBytes } = frame.value;
       return [{ kind: 'heapReport', limitBytes: safeInteger(limitBytes), otherBytes: safeInteger(otherBytes) }];

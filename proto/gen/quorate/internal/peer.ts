@@ -160,8 +160,6 @@ export interface PeerFrame {
 export interface ClientReport {
   /** The age of the oldest active client connection in milliseconds, or 0 if there were only new calls. */
   connectedMs: bigint;
-  /** The member has only open calls whose clients have sent nothing. Release 0.7 counts them as active clients. */
-  isSilent: boolean;
 }
 
 /** Requests a member's wall clock and quorum clock. */
@@ -975,7 +973,7 @@ export const PeerFrame: MessageFns<PeerFrame> = {
 };
 
 function createBaseClientReport(): ClientReport {
-  return { connectedMs: 0n, isSilent: false };
+  return { connectedMs: 0n };
 }
 
 export const ClientReport: MessageFns<ClientReport> = {
@@ -985,9 +983,6 @@ export const ClientReport: MessageFns<ClientReport> = {
         throw new globalThis.Error("value provided for field message.connectedMs of type uint64 too large");
       }
       writer.uint32(8).uint64(message.connectedMs);
-    }
-    if (message.isSilent !== false) {
-      writer.uint32(16).bool(message.isSilent);
     }
     return writer;
   },
@@ -1013,14 +1008,6 @@ export const ClientReport: MessageFns<ClientReport> = {
             message.connectedMs = reader.uint64() as bigint;
             continue;
           }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.isSilent = reader.bool();
-            continue;
-          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1041,7 +1028,6 @@ export const ClientReport: MessageFns<ClientReport> = {
     message.connectedMs = (object.connectedMs !== undefined && object.connectedMs !== null)
       ? BigInt(object.connectedMs)
       : 0n;
-    message.isSilent = object.isSilent ?? false;
     return message;
   },
 };

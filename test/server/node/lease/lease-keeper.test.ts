@@ -25,7 +25,6 @@ class KeeperFixture {
   becomeLeader(): LeaseKeeper {
     this.keeper = new LeaseKeeper({
       outages: new Outages(),
-      grants: this.machine.grants,
       term: TERM,
       leases: this.machine.leases,
       clock: this.clock,

@@ -1,10 +1,8 @@
 /** Tests how long the leader keeps leases with an outage grace. Their TTL is 10 s. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { REST_ATTEMPT_PREFIX } from '../../../../common/lock-names.js';
 import { FEATURES } from '../../../../server/node/options.js';
 import { MEMBER } from '../../../../server/state/model/caller.js';
 import { NodeCluster } from '../node-cluster.js';
-import { put } from '../requests.js';
 
 /** Starts three members, of which member 1 leads. Clients use member 2. */
 async function start(levelOfThird = FEATURES.known) {
@@ -210,43 +208,9 @@ describe('a lease with an outage grace waits', () => {
   });
 });
 
-describe('beside HTTP requests only, a lease with an outage grace', () => {
-  /** Lease 1 holds the lock `a`, and lease 2 the lock `b`. */
-  async function startWithLocks() {
-    const fixture = await start();
-    const { cluster, member, grant } = fixture;
-    const acquire = (name: string, lease: bigint, attempt: string, mayWait = true) => {
-      const fixed = { owner: '', value: '', metadata: '', weight: 1, capacity: 0, priority: 0, lockDelayMs: 0 };
-      const request = { ...fixed, tokens: 1, names: [name], lease, attempt, mayWait };
-      return cluster.run(member().grants.acquire({ kind: 'grantAcquire', mode: 'exclusive', ...request }));
-    };
-    await cluster.run(member().leases.grant({ id: 3n, ttl: 600n }));
-    await grant(2n).then(() => acquire('b', 2n, 'second'));
-    await grant(1n).then(() => acquire('a', 1n, 'first'));
-    return { ...fixture, request: (mayWait: boolean) => acquire('a', 3n, `${REST_ATTEMPT_PREFIX}1`, mayWait) };
-  }
-
-  it.each(['REST', 'gateway'])('expires after its TTL only if a silent %s request can wait for it', async (api) => {
-    const { cluster, member, request, expectExpiryIn, advance, exists } = await startWithLocks();
-    member().node.clients.openCall();
-    if (api === 'REST') await request(true);
-    else await cluster.run(member().kv.put(put('lock/1', '', { lease: 1n })));
-    await expectExpiryIn(10_000);
-    await advance(30_000);
-    expect(exists(2n)).toBe(true);
-  });
-
-  it('waits if the request of its waiter has ended with its member', async () => {
-    const { request, advance, exists } = await startWithLocks();
-    await request(true);
-    await advance(30_000);
-    expect(exists()).toBe(true);
-  });
-
-  it('expires a TTL after the second periodic request for its lock', async () => {
-    const { request, advance, expectExpiryIn, exists } = await startWithLocks();
-    for (let run = 0; run < 2; run += 1) await advance(15_000).then(() => request(false));
-    await expectExpiryIn(10_000);
-    expect(exists(2n)).toBe(true);
-  });
+it('a lease with an outage grace expires after its TTL while an unrelated HTTP request waits', async () => {
+  const { member, grant, expectExpiryIn } = await start();
+  member().node.clients.openCall();
+  await grant(1n);
+  await expectExpiryIn(10_000);
 });

@@ -52,16 +52,14 @@ it('the JSON gateway returns the outage grace only for a lease that has one', as
   expect(await grant('{"TTL":10,"outage_grace_ms":5000}')).toContain('"outage_grace_ms":5000');
 });
 
-it('counts an HTTP request that waits for a lock as an open call, but not as an active client', async () => {
+it('counts an HTTP client for as long as it waits for a lock', async () => {
   const member = await serveMember();
-  const { clients } = member.node;
-  const isWaiting = () => clients.hasOpenCalls;
+  const isWaiting = () => [member.node.clients.check(), member.node.clients.check()][1] !== undefined;
   await member.http('/locks/a', { method: 'POST' });
   const stop = new AbortController();
   const waiting = fetch(`${member.url}/locks/a?wait=600`, { method: 'POST', signal: stop.signal }).catch(String);
   await expect.poll(async () => (await member.http('/locks/a')).body).toContain('"waiting":1');
   await expect.poll(isWaiting).toBe(true);
-  expect([clients.check(), clients.check()]).toEqual([0, undefined]);
   stop.abort();
   await waiting;
   await expect.poll(isWaiting).toBe(false);

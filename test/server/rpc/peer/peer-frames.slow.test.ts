@@ -31,10 +31,7 @@ const answers: fc.Arbitrary<PeerMessage> = fc.record({
 });
 
 it('a client report round-trips', () => {
-  const sent: PeerMessage[] = [
-    { kind: 'clientReport', connectedMs: 2 ** 40, isSilent: false },
-    { kind: 'clientReport', connectedMs: 0, isSilent: true },
-  ];
+  const sent: PeerMessage[] = [{ kind: 'clientReport', connectedMs: 2 ** 40 }];
   expect(encodeFrames(sent).flatMap(messagesFrom)).toEqual(sent);
 });
 

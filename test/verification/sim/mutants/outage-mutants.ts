@@ -49,10 +49,4 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     hazard: 'A holder keeps its lock, but its commit has an unknown outcome.',
     replacements: [{ file: 'node/propose/session-refresh.ts', find: 'info.ttlMs / 2', replace: 'info.ttlMs * 2' }],
   },
-  {
-    name: 'outage: pauses between contenders count as outages',
-    focus: outageWith({ outage: 'none', fault: 'killed' }),
-    hazard: 'A dead holder blocks a periodic script for its whole grace.',
-    replacements: [{ file: 'node/lease/contenders.ts', find: 'firstLeftAt >= ttlMs', replace: 'firstLeftAt < -ttlMs' }],
-  },
 ];

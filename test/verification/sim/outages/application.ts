@@ -80,13 +80,6 @@ export class Application implements Holder {
     };
   }
 
-  /** Requests `name` once and closes the client, as a script does. Resolves with whether it has got the lock. */
-  async runOnce(name: string): Promise<boolean> {
-    const lock = await this.#client.mutex(name).tryAcquire();
-    await this.#client.close();
-    return lock !== null;
-  }
-
   inject(fault: OutageScenario['fault']): void {
     this.faultAtMs = this.#deps.world.time.nowMs;
     if (fault === 'isolated') this.cutOff();

@@ -24,7 +24,6 @@ const RETURN_MS_MAX = 10_000;
 const LONE = 'lone lock';
 /** Longer than the TTL of a session. */
 const LONG_OUTAGE_MS = 330_000;
-const PERIODIC_RUNS = 3;
 const POLL_MS = 50;
 
 export class OutageDrill {
@@ -74,9 +73,7 @@ export class OutageDrill {
       if (outage === 'none' || (hold.hasGrace && outageMs + HANDOVER_MS < outageGrace)) this.#expectKept(hold);
     }
     await this.#expectHolders(world.time.nowMs + ttl + HANDOVER_MS);
-    if (this.#scenario.fault !== 'killed') return;
-    if (outage === 'clients cut off') await this.#commitInLongOutage();
-    if (outage === 'none') await this.#runPeriodically();
+    if (this.#scenario.fault === 'killed' && outage === 'clients cut off') await this.#commitInLongOutage();
   }
 
   readonly #report = (check: string, message: string): void =>
@@ -171,16 +168,11 @@ export class OutageDrill {
     return names;
   }
 
-  /** Replaces all applications with one that holds LONE. */
-  async #startLoneHolder() {
-    for (const application of this.#healthy) application.inject('killed');
-    const holder = await this.#connect();
-    return { holder, commit: await holder.prepareCommit(LONE) };
-  }
-
   /** Cuts the only client off while its write or the response is in flight. */
   async #commitInLongOutage(): Promise<void> {
-    const { holder, commit } = await this.#startLoneHolder();
+    for (const application of this.#healthy) application.inject('killed');
+    const holder = await this.#connect();
+    const commit = await holder.prepareCommit(LONE);
     const committing = commit().catch(String);
     await this.#world.sleep(between(this.#random, 0, 2));
     holder.cutOff();
@@ -188,15 +180,6 @@ export class OutageDrill {
     holder.heal();
     const result = await committing;
     if (result !== 1) this.#report('commit', `a commit in a long outage has not written version 1: ${result}`);
-  }
-
-  async #runPeriodically(): Promise<void> {
-    (await this.#startLoneHolder()).holder.inject('killed');
-    for (let run = 0; run < PERIODIC_RUNS; run += 1) {
-      await this.#world.sleep(this.#scenario.ttl + HANDOVER_MS);
-      if (await (await this.#connect()).runOnce(LONE)) return;
-    }
-    this.#report('periodic', `a dead holder has kept its lock from ${PERIODIC_RUNS} runs of a script`);
   }
 
   /** Waits until each name has had a holder other than `absent`. */
