@@ -9,7 +9,10 @@ export type { CronRun } from './recipes/cron/run.js';
 
 /** Options of {@link clusterCron}. They mean the same as for `client.cron`, but the rule is passed to `node-cron`. */
 export interface ClusterCronOptions
-  extends Pick<CronOptions, 'timezone' | 'overlap' | 'startWithin' | 'keep' | 'stopTimeout' | 'ttl' | 'outageGrace'> {
+  extends Pick<
+    CronOptions,
+    'timezone' | 'overlap' | 'startWithin' | 'keep' | 'stopTimeout' | 'jobTimeout' | 'ttl' | 'outageGrace'
+  > {
   /** The name of the schedule. It must be the same on every instance, and used by only one task per instance. */
   readonly name: string;
 }

@@ -42,7 +42,7 @@ const leading = app.quorate.election('payments/leader').lead(
       await delay(200, undefined, { signal: term.stopSignal });
     }
   },
-  { ttl: 3_000 },
+  { ttl: 3_000, restart: true },
 );
 leading.catch((error: unknown) => {
   // `lead` rejects with CLOSED when the application closes.

@@ -25,7 +25,7 @@ async function serve(term: Term): Promise<void> {
   server.close();
 }
 
-const leading = client.election('app/leader').lead(serve, { ttl: 3_000, signal: ending.signal });
+const leading = client.election('app/leader').lead(serve, { ttl: 3_000, restart: true, signal: ending.signal });
 const ended = leading.catch((error: unknown) => {
   if (!isQuorateError(error, 'CANCELED')) throw error;
 });

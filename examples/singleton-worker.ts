@@ -27,7 +27,7 @@ try {
         await delay(100, undefined, { signal: term.stopSignal }).catch(() => undefined);
       }
     },
-    { ttl: 3_000, signal: ending.signal },
+    { ttl: 3_000, restart: true, signal: ending.signal },
   );
 } catch (error) {
   // CANCELED means that a stop signal arrived while the process was standing by.

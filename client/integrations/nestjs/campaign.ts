@@ -4,15 +4,17 @@ import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Term } from '../../recipes/locks/term.js';
+import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
 import type { Job } from './find-jobs.js';
 
-export const BACKOFF_MS_MIN = 1_000;
-export const BACKOFF_MS_MAX = 30_000;
 /** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
 const RESIGNED_CHECK_MS = 1_000;
 
-/** Campaigns and calls the method once per term, until `signal` aborts or the client closes. Never rejects. */
+/**
+ * Campaigns and calls the method once per term, until `signal` aborts or the client closes. Unlike `lead` with `restart`, it never
+ * rejects, and also campaigns again after `term.resign`.
+ */
 export async function campaign(
   client: Client,
   job: Job & { readonly decorator: '@LeaderOnly' },
@@ -36,12 +38,10 @@ export async function campaign(
     term.requestStop(undefined);
   };
   let serving = Promise.resolve();
-  let backoffMs = BACKOFF_MS_MIN;
+  const backoff = new RestartBackoff();
   const onElected = (term: Term): Promise<void> => {
     const electedAt = clock.now();
-    serving = serve(term).then(() => {
-      if (clock.now() - electedAt > BACKOFF_MS_MAX) backoffMs = BACKOFF_MS_MIN;
-    });
+    serving = serve(term).then(() => backoff.ranFor(clock.now() - electedAt));
     return serving;
   };
   while (!isOver()) {
@@ -52,7 +52,6 @@ export async function campaign(
     }
     // After TERM_OVERRUN the method is still running, and must not be called a second time meanwhile.
     await serving;
-    if (!isOver()) await sleep(backoffMs, signal);
-    backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX);
+    if (!isOver()) await sleep(backoff.nextMs(), signal);
   }
 }

@@ -12,7 +12,7 @@ import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';
 
 /** Options of {@link LeaderOnly}. They mean the same as for `election.lead`. */
-export type LeaderOnlyOptions = Omit<LeadOptions, 'timeout' | 'signal' | 'lease'>;
+export type LeaderOnlyOptions = Omit<LeadOptions, 'timeout' | 'signal' | 'lease' | 'restart'>;
 
 /** A decorator of a method that takes `Argument` or nothing. */
 export type JobDecorator<Argument> = <Method extends (argument: Argument) => unknown>(

@@ -7,6 +7,8 @@ import type { Grant } from '../locks/grant.js';
 import { retryCleanup } from '../runtime/cleanup.js';
 import { detectEarlyReturn } from '../runtime/early-return.js';
 import { recordFinished } from '../runtime/finished-work.js';
+import { startJobTimeout } from '../runtime/job-timeout.js';
+import { logLateError } from '../runtime/late-errors.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { isLoss, outlastGrace, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
@@ -37,6 +39,8 @@ export interface RunArgs extends ClaimArgs {
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */
   readonly onDecided: (claim: string | undefined) => void;
+  /** Called when `jobTimeout` has ended a run whose job may still be running. */
+  readonly onTimeout?: (attempt: Attempt) => void;
   /** Stops the running job. No further run starts: the claimed runs are returned, for another instance. */
   readonly signal: AbortSignal;
 }
@@ -165,9 +169,9 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
   return { ...end, state: 'failed', error: 'GRANT_LOST: another instance may have run it meanwhile' };
 }
 
-/** Settles like the job, but rejects with GRANT_LOST once a stopped job that has a `stopTimeout` loses its lock. */
+/** Settles like the job, but rejects with GRANT_LOST at `jobTimeout`, or once a stopped job that has a `stopTimeout` loses its lock. */
 async function runJob(
-  { deps, name, job, signal, local: { stopTimeout }, task }: RunArgs,
+  { deps, name, job, signal, local: { stopTimeout, jobTimeout }, task, onTimeout }: RunArgs,
   attempt: Attempt,
   grant: Grant,
 ): Promise<void> {
@@ -182,13 +186,27 @@ async function runJob(
   const cancelTimeout = enforceStopTimeout(deps, task, grant, { signal, stopTimeout });
   const cancelReport = reportOverrun(deps, grant);
   const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
+  let work: unknown;
+  const timer = startJobTimeout(deps, { lease: grant.heldOn, task, jobTimeout }, () => {
+    // This wins the race with a job that returns because of its signal.
+    timedOut.resolve();
+    grant.forfeit(`the run exceeded the jobTimeout of ${jobTimeout} ms`);
+    onTimeout?.(attempt);
+    Promise.resolve(work).catch((error: unknown) =>
+      logLateError(deps.logger, `an ended run of ${ownerOf(name)}`, error),
+    );
+  });
+  // The timer of a hung job must not keep the process alive after the client has closed.
+  const forgetClose = timer && onAbort(deps.tasks.stopSignal, () => onAbort(grant.signal, () => timer.cancel()));
   try {
-    const work = runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant)));
+    work = runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant)));
     await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
     // `node-cron` does not report whether a job has returned or thrown.
     if (grant.state !== 'lost' && task.external === undefined) onReturned();
   } finally {
     forget();
+    forgetClose?.();
+    timer?.cancel();
     cancelTimeout();
     cancelReport();
   }

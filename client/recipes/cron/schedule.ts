@@ -35,7 +35,7 @@ export interface ScheduleArgs {
   readonly job: CronJob;
   readonly local: LocalOptions;
   /** The record keys of the runs whose job has not returned in this client, including the jobs of closed schedules. */
-  readonly executing: Set<string>;
+  readonly executing: Map<string, object>;
   readonly onClosed: () => void;
 }
 
@@ -287,6 +287,7 @@ export class Schedule implements AsyncDisposable {
             local,
             signal,
             onDecided,
+            onTimeout: (one) => void this.#args.executing.delete(this.#keys.runAt(one.slot)),
           }),
         )
         .catch(onFailed)
@@ -302,11 +303,11 @@ export class Schedule implements AsyncDisposable {
   async #execute(run: CronRun): Promise<void> {
     const { job, executing } = this.#args;
     const key = this.#keys.runAt(run.scheduledAt.getTime());
-    executing.add(key);
+    executing.set(key, run);
     try {
       await job(run);
     } finally {
-      executing.delete(key);
+      if (executing.get(key) === run) executing.delete(key);
     }
   }
 

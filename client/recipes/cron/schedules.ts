@@ -64,6 +64,7 @@ const CLUSTER_CRON_OPTIONS = {
   startWithin: true,
   keep: true,
   stopTimeout: true,
+  jobTimeout: true,
   ttl: true,
   outageGrace: true,
 } as const;
@@ -83,7 +84,7 @@ export class Schedules {
   readonly #deps: CronDeps;
   /** The schedules that this client runs, by name. */
   readonly #open = new Map<string, Closable>();
-  readonly #executing = new Set<string>();
+  readonly #executing = new Map<string, object>();
 
   /** @internal */
   constructor(deps: CronDeps) {

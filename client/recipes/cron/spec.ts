@@ -55,6 +55,11 @@ export interface CronOptions extends OutageOptions {
    */
   readonly stopTimeout?: number;
   /**
+   * How many milliseconds a run may take. Then its `signal` aborts, it counts as failed, and neither its retry nor later runs
+   * wait for it. It applies only to this instance. Default: Infinity, so a run that hangs blocks all later runs.
+   */
+  readonly jobTimeout?: number | undefined;
+  /**
    * The TTL of a run's lease in milliseconds, which is how long a dead instance blocks the next run. A run outlasts an
    * outage of two thirds of it. It applies only to this instance. Default: 10,000.
    */
@@ -74,6 +79,7 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   version: true,
   replace: true,
   stopTimeout: true,
+  jobTimeout: true,
   ttl: true,
   outageGrace: true,
 };
@@ -81,11 +87,12 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
 export type Spec = Required<Omit<CronOptions, 'replace' | LocalOptionName>>;
 
 /** The options that apply only to this instance, and are not stored. */
-type LocalOptionName = 'ttl' | 'stopTimeout' | 'outageGrace';
+type LocalOptionName = 'ttl' | 'stopTimeout' | 'jobTimeout' | 'outageGrace';
 
 export interface LocalOptions {
   readonly terms: LeaseTerms;
   readonly stopTimeout: number | undefined;
+  readonly jobTimeout: number;
 }
 
 export interface StoredSpec extends Spec, SpecTiming {
@@ -109,15 +116,17 @@ const RETRIES_MAX = 100;
 const RULE_LENGTH_MAX = 1_000;
 
 export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions, LocalOptionName>): LocalOptions {
-  let ttl = options.ttl ?? TTL_MS;
-  if (!(typeof ttl === 'number' && ttl > 0 && ttl <= TTL_MS_MAX)) {
-    // Releases before 0.7.0 ignore any `ttl` with a warning.
-    const detail = `the ttl of a schedule must be above 0 and at most ${TTL_MS_MAX} ms, not ${textOf(ttl)}`;
-    warnOrThrow(policy, 'ttl of a schedule', invalidArgument(detail));
-    ttl = TTL_MS;
-  }
+  // A wrong value is only a warning, because older releases ignore these options.
+  const duration = (name: 'ttl' | 'jobTimeout', fallback: number, max: number): number => {
+    const ms = options[name] ?? fallback;
+    if (typeof ms === 'number' && ms > 0 && ms <= max) return ms;
+    const detail = `the ${name} of a schedule must be above 0 and at most ${max} ms, not ${textOf(ms)}`;
+    warnOrThrow(policy, `${name} of a schedule`, invalidArgument(detail));
+    return fallback;
+  };
+  const [ttl, jobTimeout] = [duration('ttl', TTL_MS, TTL_MS_MAX), duration('jobTimeout', Infinity, Infinity)];
   checkStopTimeout(options.stopTimeout);
-  return { terms: { ttl, outageGraceMs: outageGraceOf(options) }, stopTimeout: options.stopTimeout };
+  return { terms: { ttl, outageGraceMs: outageGraceOf(options) }, stopTimeout: options.stopTimeout, jobTimeout };
 }
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */

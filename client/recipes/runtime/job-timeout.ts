@@ -12,7 +12,8 @@ export function startJobTimeout(
   { clock, tasks, state }: RunnerDeps,
   { lease, task, jobTimeout }: { readonly lease: Lease; readonly task: Task | undefined; readonly jobTimeout: number },
   onTimeout: () => void,
-): Timer {
+): Timer | undefined {
+  if (jobTimeout === Infinity) return undefined;
   const [dueAt, { lapses, stalls }] = [clock.now() + jobTimeout, lease];
   let timer: Timer | undefined;
   const start = (ms: number): void => {

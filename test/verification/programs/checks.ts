@@ -71,6 +71,7 @@ export function checkRejection(world: World, { app, service, calls }: Invocation
     report('unexpected-error');
   if (last && isQuorateError(error) && error.outcome === 'notApplied' && !uses(service, HANDLES))
     report('not-applied-after-start');
+  if (app.stoppedAt === undefined && service.options['restart'] === true) return report('service-ends');
   if (app.stoppedAt !== undefined || allowed.isCallbackFailure(error) || allowed.isOwnTimeout(service, error)) return;
   if (last === undefined) report('waiter-fails');
   else if (uses(service, [...WORKERS, 'lead'])) {

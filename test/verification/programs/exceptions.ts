@@ -54,7 +54,7 @@ export function mayRepeat({ plan, apps }: World, earlier: Call, next: Call): boo
   return isTaken || next.service.recipe === 'feed' || mayStayUnrecorded(plan, earlier);
 }
 
-/** Contract, Stopping a callback: "A job that outlasts its `jobTimeout` has failed, and its retry does not wait for it." */
+/** Contract, Stopping a callback: "A job or cron run that outlasts its `jobTimeout` has failed, and its retry does not wait for it." */
 export function hasTimedOut({ service, startedAt, endedAt }: Call, now: number): boolean {
   // The consumer starts the timer shortly before the callback.
   return (endedAt ?? now) - startedAt >= (service.options.jobTimeout ?? Infinity) - 1;
@@ -78,7 +78,7 @@ export function isCallbackFailure(error: unknown): boolean {
   return error instanceof OwnError || codeOf(error) === 'TERM_OVERRUN';
 }
 
-/** Contract, Work during an outage: "Without `outageGrace`, `lead` rejects if a call times out in its callback before the term is lost." */
+/** Contract, Work during an outage: "Without `outageGrace` or `restart`, `lead` rejects if a call times out in its callback before the term is lost." */
 export function mayLeaveElection({ recipe, options }: Service, error: unknown): boolean {
   return (
     recipe === 'lead' &&

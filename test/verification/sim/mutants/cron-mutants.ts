@@ -119,7 +119,7 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     name: 'cron retry runs beside the job of a replaced schedule',
     test: { file: UNFINISHED_TEST, title: 'delays the retry by a schedule that replaced' },
     hazard: 'A new schedule retries a run that its predecessor in the process is still executing.',
-    replacements: [{ file: SCHEDULE, find: 'executing.add(key);', replace: '' }],
+    replacements: [{ file: SCHEDULE, find: 'executing.set(key, run);', replace: '' }],
   },
   {
     name: 'cron retry runs beside its own catch-up',

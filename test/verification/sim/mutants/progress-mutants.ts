@@ -52,7 +52,9 @@ export const PROGRESS_MUTANTS: readonly FocusedMutant[] = [
     name: 'job timeout ignored',
     focus: queueWith('hung handler'),
     hazard: 'A hung handler keeps its job.',
-    replacements: [{ file: ATTEMPT, find: 'settings.jobTimeout < Infinity', replace: 'settings.jobTimeout < 0' }],
+    replacements: [
+      { file: ATTEMPT, find: 'const { jobTimeout } = settings;', replace: 'const jobTimeout = Infinity;' },
+    ],
   },
   {
     name: 'job timeout does not abort the signal',

@@ -1,0 +1,42 @@
+/** The option `restart` of `election.lead`. */
+import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
+import { invalid } from '../../core/numbers.js';
+import { warnOrThrow } from '../../core/option-names.js';
+import { messageOf } from '../../core/quorate-error.js';
+import { reportCaught } from '../../lib/callback-observer.js';
+import { RestartBackoff } from '../runtime/restart-backoff.js';
+import { isAlarm } from '../runtime/worker.js';
+import type { GrantDeps } from './acquire.js';
+
+interface Failure {
+  readonly error: unknown;
+  /** The length of the term. Undefined if the campaign has failed. */
+  readonly ledMs: number | undefined;
+  /** The callback, if it still runs. */
+  readonly overrun: Promise<unknown> | undefined;
+}
+
+/** Returns a function that waits until the next campaign is due, or rejects with the error if `lead` must end. */
+export function restartPolicy(
+  deps: GrantDeps,
+  name: Buffer,
+  { restart = false, signal }: { readonly restart?: unknown; readonly signal?: AbortSignal | undefined },
+): (failure: Failure) => Promise<void> {
+  const { clock, logger, tasks } = deps;
+  // Releases before 0.8.0 ignore any `restart` with a warning.
+  if (typeof restart !== 'boolean') warnOrThrow(deps, 'restart', invalid('restart must be true or false', restart));
+  const backoff = new RestartBackoff();
+  return async ({ error, ledMs, overrun }) => {
+    const isStopped = signal?.aborted === true || tasks.stopSignal.aborted;
+    if (restart !== true || isStopped || (ledMs === undefined && !isAlarm(error))) throw error;
+    backoff.ranFor(ledMs ?? 0);
+    const [ms, source] = [backoff.nextMs(), `the leader of ${JSON.stringify(String(name))}`];
+    if (ledMs !== undefined) reportCaught(logger, source, error);
+    logger.error(`${source} failed, and campaigns again after a backoff of ${ms} ms: ${messageOf(error)}`, error);
+    // After a stop, the next campaign rejects with the usual error.
+    await withLinkedSignal([signal, tasks.stopSignal], async (stop) => {
+      if (overrun !== undefined) await waitAtMost(clock, Infinity, overrun, stop);
+      await pause(clock, ms, stop).catch(() => undefined);
+    });
+  };
+}
