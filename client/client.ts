@@ -11,6 +11,7 @@ import { Schedules } from './recipes/cron/schedules.js';
 import type { CronOptions } from './recipes/cron/spec.js';
 import type { DroppedCalls } from './calls/dropped-calls.js';
 import type { Admission } from './recipes/runtime/admission.js';
+import { BackgroundReleases } from './recipes/locks/background-releases.js';
 import { Barrier } from './recipes/locks/barrier.js';
 import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';
@@ -163,6 +164,7 @@ export class Client implements AsyncDisposable {
       pool: this.#pool,
       order: new RequestOrder(deps.clock),
       cachedLocks: { count: 0 },
+      backgroundReleases: new BackgroundReleases({ ...deps, tasks: this.#tasks }),
       crowds: new CrowdLimits(deps.clock),
       observers: { count: 0 },
       tasks: this.#tasks,

@@ -296,6 +296,12 @@ describe('a client from createClient that finds etcd', () => {
     await cluster.advanceUntil(Promise.all(writes));
   });
 
+  it('rejects a lock with waitForRelease: false before its callback starts', async () => {
+    const client = create({ transport: asEtcd(settings.transport) });
+    const call = client.locks.request('a', { waitForRelease: false }, () => expect.unreachable());
+    await expect(cluster.advanceUntil(call)).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome: 'notApplied' });
+  });
+
   it('starts the recipes that etcd supports, and reports the others', async () => {
     await addWork();
     const { started, failed } = startRecipes(create({ transport: asEtcd(settings.transport) }));

@@ -141,6 +141,9 @@ const expected: Record<string, () => number[]> = {
   'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
   'Name, instance ID or job ID': () => [constant('recipes/fields', 'NAME_BYTES_MAX', 'common')],
   'Lock calls per client that wait to be sent': () => [constant('calls/pending-calls', 'WAITING_MAX', 'client')],
+  'Unawaited releases per client, then calls wait': () => [
+    constant('recipes/locks/background-releases', 'BACKGROUND_RELEASES_MAX', 'client'),
+  ],
   'Unsent requests per lock and client': () => [constant('recipes/locks/request-order', 'UNSENT_MAX', 'client')],
   'Listeners per mirror or config': () => [SUBSCRIBERS_MAX],
   'Pending `waitFor` calls per mirror': () => [SUBSCRIBERS_MAX],

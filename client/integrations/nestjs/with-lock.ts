@@ -6,6 +6,7 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
+import { checkWaitForRelease } from '../../recipes/locks/background-releases.js';
 import type { RunOptions } from '../../recipes/locks/run-under.js';
 import { checkStopTimeout } from '../../recipes/runtime/stopping.js';
 import type { Grant } from '../../recipes/locks/grant.js';
@@ -30,6 +31,7 @@ const TIMEOUT_MS = 30_000;
 const WITH_LOCK_OPTIONS: NamesOf<WithLockOptions> = {
   timeout: true,
   stopTimeout: true,
+  waitForRelease: true,
   ttl: true,
   releaseOnDisconnect: true,
   outageGrace: true,
@@ -65,6 +67,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
+  checkWaitForRelease(options.waitForRelease);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

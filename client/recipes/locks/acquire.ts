@@ -25,6 +25,7 @@ import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
 import type { Admission, Leave } from '../runtime/admission.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
+import type { BackgroundReleases } from './background-releases.js';
 import type { CrowdLimits } from './crowd-limits.js';
 import { waitInCrowd, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
@@ -54,6 +55,8 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
   readonly endLoop?: EndLoop;
+  /** @internal @hidden */
+  readonly backgroundReleases?: BackgroundReleases;
   /** The client's name, or its host name and process ID. */
   readonly instance: string;
 }

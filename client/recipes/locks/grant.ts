@@ -20,6 +20,7 @@ import type { Bytes } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
+import type { BackgroundReleases } from './background-releases.js';
 import { releaseAbandoned, release } from './release.js';
 import type { GrantTracer } from './grant-trace.js';
 import { entryOf, type GrantValues } from './grant-values.js';
@@ -104,6 +105,8 @@ export class Grant implements AsyncDisposable {
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
+  /** Set if the release need not wait for the cluster's response. */
+  #background: BackgroundReleases | undefined;
   /** Set while a transaction with `releaseOp` is pending. */
   #txn: Deferred<void> | undefined;
 
@@ -383,6 +386,12 @@ export class Grant implements AsyncDisposable {
     return this.#lease.isInGrace ? this.whenHeld({ signal: this.stopSignal }).then(leave, leave) : leave();
   }
 
+  /** @internal @hidden Leaves the coming release to `background`, if the lease then proves that the lock is held. */
+  releaseThrough(background: BackgroundReleases | undefined): void {
+    this.#background = background;
+    if (this.#isHeld) this.#lease.refreshProof();
+  }
+
   /** @internal @hidden Not named `lease`, because a grant that is passed as the options of a put must not attach the key. */
   get heldOn(): Lease {
     return this.#lease;
@@ -470,7 +479,9 @@ export class Grant implements AsyncDisposable {
     // A handover can fail, and then the holder continues.
     if (to === '') this.#setDelay(0);
     const mayCache = to === '' && state === 'held' && transition(this.#fate, 'cache') !== undefined && this.#hasProof;
-    this.#on(mayCache && keep?.(this.#args) === true ? 'cache' : 'release');
+    const isTakenOver =
+      mayCache && (keep?.(this.#args) === true || this.#background?.tryStart(this.label, attempt, use));
+    this.#on(isTakenOver === true ? 'cache' : 'release');
     if (!this.#isPending) return true;
     this.#reportOver();
     try {

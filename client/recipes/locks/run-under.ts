@@ -3,6 +3,7 @@ import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
+import { type BackgroundReleases, checkWaitForRelease } from './background-releases.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
 import { reportLateError } from '../runtime/late-errors.js';
@@ -24,6 +25,12 @@ export interface RunOptions extends AcquireOptions {
    * if its callback still runs this long after a loss, by default 5,000 ms.
    */
   readonly stopTimeout?: number;
+  /**
+   * If false, the call sends the release and settles without the response, provided that its lease is valid. Another
+   * process can then briefly find the lock taken, a steal can go unnoticed, and an exit without `client.close` can leave
+   * the lock held until its TTL. Default: true.
+   */
+  readonly waitForRelease?: boolean;
 }
 
 /** The result of `tryRun`: the callback's result, or `acquired: false` if the callback was not called. */
@@ -32,7 +39,10 @@ export type TryRunResult<Result> =
   | { readonly acquired: false; readonly result?: undefined };
 
 /** The dependencies of a callback under a lock. */
-export type RunDeps = Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger'>;
+export interface RunDeps extends Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger'> {
+  /** @internal @hidden Absent for `once`, which always waits for its release. */
+  readonly backgroundReleases?: BackgroundReleases;
+}
 
 /** One call of `run` or `tryRun`. */
 interface RunCall<Result> extends Pick<Task, 'isRecorded'> {
@@ -131,8 +141,9 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 /** Checks the arguments that only `run` has, and returns the other options. */
 function toAcquireOptions({ logger }: RunDeps, { body, options }: RunCall<unknown>): AcquireOptions {
   checkFunction('the callback of a lock', body);
-  if (options.stopTimeout === undefined) return options;
-  const { stopTimeout, ...others } = options;
+  if (options.stopTimeout === undefined && options.waitForRelease === undefined) return options;
+  const { stopTimeout, waitForRelease, ...others } = options;
+  checkWaitForRelease(waitForRelease);
   checkStopTimeout(stopTimeout);
   warnIfSeconds(logger, 'a lock', 'stopTimeout', stopTimeout);
   return others;
@@ -154,6 +165,7 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
         const result = await work.finally(() => {
           forgetStop();
           forgetLoss();
+          if (options.waitForRelease === false) grant.releaseThrough(deps.backgroundReleases);
         });
         loss = await grant.finish(timeoutMs);
         if (loss === undefined) return result;

@@ -1,6 +1,7 @@
 /** Tests that a refused release leaves nothing on a lease that other work keeps alive. */
 import { expect, it } from 'vitest';
 import type { Client } from '../../../client/index.js';
+import { silentLogger } from '../../../client/lib/logger.js';
 import { enableAuth, ROOT } from '../auth-fixture.js';
 import { startCluster, waitFor } from '../fixture.js';
 
@@ -10,7 +11,9 @@ async function start() {
   const cluster = await startCluster();
   const root = await cluster.connect('root', ROOT);
   await cluster.advanceUntil(enableAuth(root));
-  const app = await cluster.connect('app', { namespace: 'app/', auth: { user: 'shop', password: 'shop' } });
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (message: string) => warnings.push(message) };
+  const app = await cluster.connect('app', { logger, namespace: 'app/', auth: { user: 'shop', password: 'shop' } });
   const singleton = await app.mutex('singleton').acquire();
   await app.barrier('other').enter({ count: 1 });
   const revoke: Revoke = () => root.admin.users.revokeRole('shop', 'shop');
@@ -20,7 +23,7 @@ async function start() {
     await cluster.advance(5_000);
     expect(singleton.state).toBe('held');
   };
-  return { cluster, root, app, revoke, restore };
+  return { cluster, root, app, revoke, restore, warnings };
 }
 
 it.each<[string, (client: Client, work: Revoke) => Promise<unknown>]>([
@@ -58,6 +61,14 @@ it.each<[string, (client: Client, work: Revoke) => Promise<unknown>]>([
     use(root, () => Promise.resolve()),
     { timeLimit: 1_000 },
   );
+});
+
+it('a denied background release is logged, and succeeds once the permission is back', async () => {
+  const { root, app, revoke, restore, warnings } = await start();
+  await app.locks.request('m', { waitForRelease: false }, revoke);
+  await restore();
+  expect(warnings).toContainEqual(expect.stringMatching(/background release has failed: .*PERMISSION_DENIED/));
+  expect(await root.mutex('m').tryAcquire()).not.toBeNull();
 });
 
 it('a waiter whose withdrawal was denied leaves the queue once the permission is back', async () => {

@@ -38,6 +38,7 @@ export const OPTIONS: readonly DrawnOption[] = [
   },
   { name: 'stopTimeout', recipes: WITH_CALLBACK, probability: 0.3, values: [0, 2_000, 15_000] },
   { name: 'timeout', recipes: [...LOCK_RUNS, ...HANDLES, 'once'], probability: 0.3, values: [2_000, 15_000] },
+  { name: 'waitForRelease', recipes: LOCK_RUNS, probability: 0.4, values: [false], since: '0.8.0' },
   { name: 'lockDelay', recipes: ['request', 'mutex', 'lead', 'campaign'], probability: 0.15, values: [3_000] },
   { name: 'forceResign', recipes: ['lead'], probability: 0.3, values: [true] },
   { name: 'restart', recipes: ['lead'], probability: 0.4, values: [true], since: '0.8.0' },

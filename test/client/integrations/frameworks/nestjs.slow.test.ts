@@ -480,6 +480,8 @@ describe('a misconfigured NestJS job', () => {
     [() => LeaderOnly('a')(Worker, 'isStatic', descriptor), 'applies only to instance methods'],
     [() => WithLock('a')(descriptor.value, { kind: 'method' } as never, {}), 'needs experimentalDecorators'],
     [() => WithLock(''), '@WithLock needs a name'],
+    [() => WithLock('a', { waitForRelease: 0 as never }), 'waitForRelease must be true or false'],
+    [() => LeaderOnly('a', { waitForRelease: false } as never), '@LeaderOnly has no option "waitForRelease"'],
   ])('makes its decorator throw an error that explains the mistake (case %#)', (decorate, message) => {
     expect(decorate).toThrow(message);
   });
@@ -522,6 +524,19 @@ describe('the NestJS decorator @WithLock', () => {
     const nested = accounts.change('a', () => accounts.change('a'));
     expect(await errorOf(cluster, nested)).toMatchObject({ code: 'GRANT_OWNED' });
     expect(await other.mutex('accounts/a').tryAcquire()).not.toBeNull();
+  });
+
+  it('resolves without a response to its release with waitForRelease: false', async () => {
+    class Quick {
+      @WithLock('lock', { waitForRelease: false })
+      async disconnect(): Promise<number> {
+        cluster.isolate(client);
+        return cluster.now;
+      }
+    }
+    const quick = (await start({ client }, Quick)).get(Quick);
+    expect(await cluster.advanceUntil(quick.disconnect().then((endedAt) => cluster.now - endedAt))).toBe(0);
+    cluster.heal();
   });
 
   it('waits with waitForOwnLocks, although a call has inherited the async context of the holder', async () => {

@@ -284,4 +284,19 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'background release without proof',
+    test: {
+      file: 'test/client/recipes/locks/background-releases.slow.test.ts',
+      title: 'rejects if the lease is no proof',
+    },
+    hazard: 'With `waitForRelease: false`, a call succeeds although another client has had its lock.',
+    replacements: [
+      {
+        file: 'client/recipes/locks/grant.ts',
+        find: 'mayCache && (keep?.(this.#args) === true ||',
+        replace: '(mayCache && keep?.(this.#args) === true) || (',
+      },
+    ],
+  },
 ];

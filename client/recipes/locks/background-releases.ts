@@ -1,0 +1,58 @@
+/**
+ * Sends the releases that their calls do not wait for (`waitForRelease: false`). A release enters the session before its
+ * call settles, so the cluster applies it before the client's later writes and lock requests.
+ */
+import { waitAtMost } from '../../calls/waiting.js';
+import { invalid } from '../../core/numbers.js';
+import { messageOf } from '../../core/quorate-error.js';
+import { type Logger, warnEveryMinute } from '../../lib/logger.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
+import type { RunningTasks } from '../runtime/running-tasks.js';
+import { release, releaseAbandoned, type ReleaseDeps } from './release.js';
+
+/** The most pending background releases of a client. Further calls wait for their release. */
+export const BACKGROUND_RELEASES_MAX = 1_024;
+
+interface BackgroundDeps extends ReleaseDeps {
+  readonly tasks: RunningTasks;
+  readonly logger: Logger;
+  readonly timeoutMs: number;
+}
+
+export function checkWaitForRelease(value: unknown = true): void {
+  if (typeof value !== 'boolean') throw invalid('waitForRelease must be true or false', value);
+}
+
+export class BackgroundReleases {
+  readonly #deps: BackgroundDeps;
+  #pending = 0;
+
+  constructor(deps: BackgroundDeps) {
+    this.#deps = deps;
+  }
+
+  /** Starts the release of the lock `label`, which also ends `use`. Returns false instead if too many are pending. */
+  tryStart(label: string, attempt: string, use: LeaseUse): boolean {
+    if (this.#pending >= BACKGROUND_RELEASES_MAX) return false;
+    const { tasks, clock, timeoutMs } = this.#deps;
+    // In an outage, `client.close` waits no longer than for a call that awaits its release.
+    void tasks.track({}, waitAtMost(clock, timeoutMs, this.#release(label, attempt, use)));
+    return true;
+  }
+
+  async #release(label: string, attempt: string, use: LeaseUse): Promise<void> {
+    const { logger, clock } = this.#deps;
+    this.#pending += 1;
+    try {
+      const wasHeld = await release(this.#deps, attempt, use);
+      use.end(true);
+      if (!wasHeld) logger.warn(`lost the lock ${label} before its release, possibly while the callback ran`);
+    } catch (error) {
+      if (!use.lease.wasEndedByClient)
+        warnEveryMinute(logger, clock.now(), 'a background release has failed', `${label}: ${messageOf(error)}`);
+      await releaseAbandoned(this.#deps, attempt, use);
+    } finally {
+      this.#pending -= 1;
+    }
+  }
+}
