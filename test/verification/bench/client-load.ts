@@ -29,6 +29,8 @@ export interface Work {
     | 'lock'
     | 'queued lock'
     | 'cached lock'
+    | 'request'
+    | 'request, unawaited release'
     | 'increment'
     | 'increment, then release'
     | 'increment, fastest read';
@@ -132,6 +134,9 @@ async function call(operation: Work['operation'], { client, key }: Caller): Prom
     await countersOf(client).incrementWithFastestRead(key);
   } else if (operation.startsWith('increment')) {
     await countersOf(client).increment(key, operation === 'increment, then release');
+  } else if (operation.startsWith('request')) {
+    if (client.request === undefined) throw new Error('this client has no lock requests');
+    await client.request(key, operation === 'request');
   } else {
     const release = await client.lock(key, {
       ttlSeconds: TTL_SECONDS,

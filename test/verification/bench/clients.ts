@@ -89,6 +89,8 @@ async function openQuorate(target: Target): Promise<BenchClient> {
       const lock = await mutex.acquire(releaseOnDisconnect ? { ...options, releaseOnDisconnect } : options);
       return () => lock.release();
     },
+    request: (name, waitForRelease) =>
+      client.locks.request(name, waitForRelease ? lockOptions : { ...lockOptions, waitForRelease }, () => undefined),
     close: () => client.close(),
   };
 }

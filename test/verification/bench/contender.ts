@@ -88,6 +88,8 @@ export interface BenchClient {
   readonly counters?: Counters;
   /** Waits for a lock, and resolves with its release function. */
   lock(name: string, settings: LockSettings): Promise<() => Promise<unknown>>;
+  /** Acquires and releases a lock. A failure of an unawaited release ends the process, or Quorate logs it. Absent for Redis. */
+  readonly request?: (name: string, waitForRelease: boolean) => Promise<void>;
   close(): Promise<unknown> | void;
 }
 

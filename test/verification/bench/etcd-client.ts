@@ -8,10 +8,11 @@ import { type BenchClient, LOCK_RETRY_MS, type Target, TTL_SECONDS } from './con
 export function openEtcd({ endpoint }: Target): BenchClient {
   const client = new Etcd3({ hosts: endpoint });
   const lockService = new RawClient(endpoint);
-  let lease: Lease | undefined;
-  /** Waits in the server's queue and returns the lock's key. All locks of this client share one lease. */
-  const lockOnServer = async (name: string, ttlSeconds: number): Promise<Buffer> => {
-    lease ??= client.lease(ttlSeconds);
+  const leases: Lease[] = [];
+  let requests = 0;
+  /** Waits in the server's queue and returns the lock's key. All locks with the same `slot` share one lease. */
+  const lockOnServer = async (name: string, ttlSeconds: number, slot = 0): Promise<Buffer> => {
+    const lease = (leases[slot] ??= client.lease(ttlSeconds));
     const request = LockRequest.encode({ name: Buffer.from(name), lease: BigInt(await lease.grant()) }).finish();
     const response = await lockService.call('/v3lockpb.Lock/Lock', request);
     if (!response.ok) throw new Error(response.text);
@@ -53,8 +54,14 @@ export function openEtcd({ endpoint }: Target): BenchClient {
         }
       }
     },
+    async request(name, waitForRelease) {
+      // The lease determines the lock's key. With a single lease, a pending delete could remove the next lock.
+      const key = await lockOnServer(name, TTL_SECONDS, requests++ % 2);
+      const released = client.delete().key(key).exec();
+      if (waitForRelease) await released;
+    },
     async close() {
-      await lease?.revoke();
+      for (const lease of leases) await lease.revoke();
       lockService.close();
       client.close();
     },

@@ -20,7 +20,7 @@ interface Shape {
 
 const ROUND_TRIPS_MS = [2, 20];
 /** An acquire and a release each travel from the client to the leader, and from the leader to a follower. */
-const ROUND_TRIPS_MIN = 4;
+const ROUND_TRIPS_PER_WRITE = 2;
 const ALL_CLIENTS: Work = { operation: 'queued lock', clients: 8, callers: 1 };
 const SHAPES: readonly Shape[] = [
   { name: '1 client, 1 lock', work: { ...ALL_CLIENTS, clients: 1 }, leastRatios: { 2: 1 } },
@@ -49,9 +49,7 @@ export async function compareLockLatency(
         await warmUp(client, schedule.warmUpSeconds / variants.length);
       }
     }
-    for (const ms of network === undefined ? [0] : ROUND_TRIPS_MS) {
-      const measuredMs = await network?.setRoundTrip(ms);
-      if (measuredMs !== undefined) console.log(`\nround trip: ${ms} ms added, ${measuredMs.toFixed(2)} ms measured`);
+    for await (const ms of roundTrips(network)) {
       const loads = SHAPES.map((shape) => loadOf(shape, ms, clients));
       await compare([...clients.keys()], loads, schedule);
     }
@@ -60,8 +58,17 @@ export async function compareLockLatency(
   }
 }
 
+/** Sets each round-trip time in turn, and yields it in ms. */
+export async function* roundTrips(network: DelayedNetwork | undefined): AsyncGenerator<number> {
+  for (const ms of network === undefined ? [0] : ROUND_TRIPS_MS) {
+    const measuredMs = await network?.setRoundTrip(ms);
+    if (measuredMs !== undefined) console.log(`\nround trip: ${ms} ms added, ${measuredMs.toFixed(2)} ms measured`);
+    yield ms;
+  }
+}
+
 /** ZooKeeper's locks are client code, so one ensemble competes with both the standard and the tuned recipe. */
-function variantsOf(cluster: Contender): readonly Contender[] {
+export function variantsOf(cluster: Contender): readonly Contender[] {
   if (cluster.target.program !== 'zookeeper') return [cluster];
   return [cluster, { ...cluster, name: 'tuned zookeeper', target: { ...cluster.target, usesTunedRecipe: true } }];
 }
@@ -87,14 +94,21 @@ function loadOf({ name, work, leastRatios }: Shape, ms: number, clients: Readonl
     async start(contender): Promise<Run> {
       const client = clients.get(contender);
       if (client === undefined) throw new Error(`${contender.name} has no client`);
-      return {
-        async measure(seconds) {
-          const measured = await client.measure(seconds, work);
-          if (measured.p50Ms < ROUND_TRIPS_MIN * ms) throw invalidResult(contender.name, 'a link bypasses the delay');
-          return measured;
-        },
-        end: () => Promise.resolve(),
-      };
+      return delayedRun(contender, client, work, ms);
     },
+  };
+}
+
+/** Returns a run that rejects if `work` is faster than a round-trip time of `ms` allows. */
+export function delayedRun({ name }: Contender, client: ClientLoad, work: Work, ms: number): Run {
+  const awaitedWrites = work.operation === 'request, unawaited release' ? 1 : 2;
+  return {
+    async measure(seconds) {
+      const measured = await client.measure(seconds, work);
+      if (measured.p50Ms < awaitedWrites * ROUND_TRIPS_PER_WRITE * ms)
+        throw invalidResult(name, 'a link bypasses the delay');
+      return measured;
+    },
+    end: () => Promise.resolve(),
   };
 }

@@ -1,8 +1,8 @@
 /**
  * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
- * npm run bench -- lock [--part plain,guarded,release-op,handover,delayed,loopback] [--rounds 5] [SYSTEMS]
- *                       [--seconds 0.5, for delayed and loopback 1] [--warm-up 60, only for delayed and loopback]
+ * npm run bench -- lock [--part plain,guarded,release-op,handover,delayed,loopback,unawaited] [--rounds 5] [SYSTEMS]
+ *                       [--seconds 0.5, for the last three parts 1] [--warm-up 60, only for those parts]
  * npm run bench -- overload [--operation lock,semaphore,once,put,add] [--processes 1,4] [--part full,throttled,popular]
  *                           [--load 0.5,1.5,3] [--seconds 12] [--timeout 500] [--baseline CHECKOUT]
  *                           [--only rocksdb,etcd, for popular rocksdb,redis,postgres, also classic-level]
@@ -71,6 +71,7 @@ import { handoverReport } from './handover.js';
 import { runHistory } from './history.js';
 import { runLeases } from './lease.js';
 import { compareLockLatency } from './lock-latency.js';
+import { compareUnawaitedReleases } from './lock-unawaited.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
 import { OUTAGE_PARTS, OUTAGE_SYSTEMS, runOutages } from './outage/run.js';
@@ -131,7 +132,13 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
   unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
   async lock() {
-    const parts = chosen('part', values.part, [...Object.keys(LOCK_LOADS), 'handover', 'delayed', 'loopback']);
+    const parts = chosen('part', values.part, [
+      ...Object.keys(LOCK_LOADS),
+      'handover',
+      'delayed',
+      'loopback',
+      'unawaited',
+    ]);
     const systems = chosen<System>('only', values.only, [...ENGINES, 'etcd', 'zookeeper', 'redis']);
     const loads = parts.flatMap((part) => LOCK_LOADS[part] ?? []);
     const times = schedule(0.5, 5);
@@ -145,6 +152,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     const replicated = systems.filter((system) => system !== 'redis');
     if (parts.includes('delayed')) await runLockLatency(replicated, new DelayedNetwork());
     if (parts.includes('loopback')) await runLockLatency(replicated);
+    if (parts.includes('unawaited')) await runLockLatency(replicated, new DelayedNetwork(), compareUnawaitedReleases);
   },
   async overload() {
     const only = chosen('only', values.only ?? 'rocksdb,etcd,redis,postgres', [
@@ -307,10 +315,14 @@ function compareSystems(known: readonly System[], loads: readonly Load[], times:
 }
 
 /** Starts new clusters, because the peer addresses of a cluster decide whether its links pass through `network`. */
-async function runLockLatency(systems: readonly System[], network?: DelayedNetwork): Promise<void> {
+async function runLockLatency(
+  systems: readonly System[],
+  network?: DelayedNetwork,
+  run = compareLockLatency,
+): Promise<void> {
   try {
     const times = { ...schedule(1, 5), warmUpSeconds: positive('warm-up', values['warm-up'] ?? '60') };
-    await withSystems(systems, (clusters) => compareLockLatency(clusters, times, network), network?.detour);
+    await withSystems(systems, (clusters) => run(clusters, times, network), network?.detour);
   } finally {
     network?.end();
   }

@@ -32,6 +32,11 @@ export async function openZooKeeper(target: Target): Promise<BenchClient> {
     // The multi fails as a whole if the lock's node is gone.
     await call<unknown>((done) => client.transaction().setData(`/${name}`, value, -1).remove(own, -1).commit(done));
   };
+  const acquire = async (name: string): Promise<() => Promise<void>> => {
+    const lock = await lockOf(name);
+    const own = await (usesTunedRecipe ? lock.tuned() : lock.standard());
+    return () => call<void>((done) => client.remove(own, done));
+  };
   return {
     kv: {
       async put(key, value) {
@@ -42,10 +47,10 @@ export async function openZooKeeper(target: Target): Promise<BenchClient> {
       version: async (key) => (await call<Stat>((done) => client.exists(`/${key}`, done))).version,
     },
     counters: { read, increment, incrementWithFastestRead: increment },
-    async lock(name) {
-      const lock = await lockOf(name);
-      const own = await (usesTunedRecipe ? lock.tuned() : lock.standard());
-      return () => call<void>((done) => client.remove(own, done));
+    lock: acquire,
+    async request(name, waitForRelease) {
+      const released = (await acquire(name))();
+      if (waitForRelease) await released;
     },
     close: () => client.close(),
   };
