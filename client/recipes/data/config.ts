@@ -63,6 +63,22 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   #unsaved: KeyValue | undefined;
   #isSaving = false;
 
+  /**
+   * The revision of the key's last write, valid or not, or 0 while the key is absent. Pass it to `kv.compareAndSwap`.
+   * It is always set, and optional only so that a fake can omit it.
+   */
+  declare readonly modRevision?: Revision | undefined;
+
+  static {
+    // TypeScript has no syntax for an optional getter.
+    Object.defineProperty(this.prototype, 'modRevision', {
+      configurable: true,
+      get(this: Config<unknown>): Revision {
+        return this.#current?.modRevision ?? revision(0);
+      },
+    });
+  }
+
   /** @internal */
   constructor(deps: RecipeDeps, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');

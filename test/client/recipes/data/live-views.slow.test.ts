@@ -113,6 +113,19 @@ describe('client.config (a live, validated value of one key)', () => {
     ]);
   });
 
+  it.each([undefined, '1', 'bad'])('has the modRevision for a compare-and-swap of the value %s', async (text) => {
+    const { cluster, client, other } = await startWithClients();
+    if (text !== undefined) await other.kv.put('c', text);
+    await other.kv.put('unrelated', '');
+    const config = await open(client);
+    const seen: unknown[] = [];
+    config.onChange(() => seen.push(config.modRevision));
+    const swap = await client.kv.compareAndSwap('c', { modRevision: config.modRevision ?? config.revision }, '2');
+    await other.kv.delete('c');
+    await cluster.advance(100);
+    expect([swap.ok, seen]).toEqual([true, [swap.revision, 0]]);
+  });
+
   it('starts with the last valid value if the current one is invalid, even after a compaction', async () => {
     const { cluster, client, other } = await startWithClients();
     for (const text of ['1', '2', 'bad', '"worse"']) await other.kv.put('c', text);
