@@ -3,7 +3,7 @@ import { changing } from '../../api/kv.js';
 import { checkBytes, checkKey } from '../../api/requests.js';
 import { cmp, del, Op, put, type PutOptions, type Ownership } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { pauseAfterConflict, type TimeLeft, withTimeout } from '../../calls/waiting.js';
+import { type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { deadlineAfter, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
@@ -13,26 +13,17 @@ import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { KeyValue } from '../../wire/key-value.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
+import type { Conflict } from './contention.js';
+import { Turns } from './turns.js';
 
 /** The most keys that one attempt may read, and write. No member accepts more, and `--max-txn-ops` is usually lower. */
 const KEYS_MAX = 65_536;
 /** A function that takes longer passes its turn on, because it may be waiting for a later update of its key. */
 const TURN_MS = 250;
-/** A turn covers retries for this long, so that the client's other transactions share the first backoffs. */
-const RETRIES_IN_TURN_MS = 100;
 /** A failed commit reads the revisions of this many keys, to find the contended one. */
 const PROBES_MAX = 16;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
-/** For each client, one Buffer per transaction that waits for its turn at that key. */
-const waitingKeys = new WeakMap<object, Set<Buffer>>();
-
-/** Holds back the client's other updates of `key` until `pass` is called. */
-interface Turn {
-  readonly key: Buffer;
-  readonly retriesUntil: number;
-  readonly pass: () => void;
-}
 
 /** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
 export class Transaction {
@@ -171,55 +162,41 @@ export async function transact<Result>(
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const { left, onRequired } = startDeadline(deps, options);
-  const waiting = waitingKeys.get(deps.kv) ?? new Set();
-  waitingKeys.set(deps.kv, waiting);
-  const attempt = async (transaction: Transaction, turn?: Turn): Promise<{ readonly result: Result } | undefined> => {
-    const timer = turn && deps.clock.setTimer(turn.pass, TURN_MS);
-    try {
-      const running = runCallback(() => (turn ? changing.run(transaction, () => run(transaction)) : run(transaction)));
-      const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(
-        () => {
-          timer?.cancel();
-          transaction.end();
-          // The waiting transactions probably leave the key alone too, as when the last seat is sold.
-          const isInTime = (left().timeout ?? Infinity) > 1;
-          if (turn !== undefined && isInTime && !transaction.writes(turn.key))
-            for (const key of waiting) if (key.equals(turn.key)) waiting.delete(key);
-        },
-      );
-      if (await transaction.commit()) return { result };
-    } catch (error) {
-      if (!transaction.isCompacted) throw error;
-    }
-    return undefined;
-  };
-  const awaitTurn = (key: Buffer): Promise<Turn | undefined> =>
-    new Promise((resolve, reject) => {
-      const start = (pass: () => void): void => {
-        const needsTurn = waiting.delete(key);
-        resolve(needsTurn ? { key, pass, retriesUntil: deps.clock.now() + RETRIES_IN_TURN_MS } : undefined);
-        if (!needsTurn) pass();
-      };
-      waiting.add(key);
-      void deps.kv
-        .inTurn(key, () => new Promise<void>(start), left())
-        .catch(reject)
-        .finally(() => waiting.delete(key));
+  const { clock } = deps;
+  const turns = new Turns(deps, left);
+  const runFunction = (transaction: Transaction): Promise<Result> => {
+    const turn = turns.current;
+    const timer = turn && clock.setTimer(turn.pass, TURN_MS);
+    const running = runCallback(() => (turn ? changing.run(transaction, () => run(transaction)) : run(transaction)));
+    return withTimeout(clock, left(), running, 'the function did not return in time').finally(() => {
+      timer?.cancel();
+      transaction.end();
+      // The waiting transactions probably leave the key alone too, as when the last seat is sold.
+      const isInTime = (left().timeout ?? Infinity) > 1;
+      if (turn !== undefined && isInTime && !transaction.writes(turn.key)) turns.releaseWaiting();
     });
-  let turn: Turn | undefined;
+  };
   try {
     for (let attempts = 1; ; attempts += 1) {
       const transaction = new Transaction(deps, left, onRequired);
-      const committed = await attempt(transaction, turn);
-      if (committed !== undefined) return committed.result;
-      const timer = turn && deps.clock.setTimer(turn.pass, Math.max(0, turn.retriesUntil - deps.clock.now()));
-      await pauseAfterConflict(deps, attempts, left()).finally(() => timer?.cancel());
-      if (turn !== undefined && deps.clock.now() < turn.retriesUntil) continue;
-      turn?.pass();
-      turn = transaction.conflict && (await awaitTurn(transaction.conflict));
+      const startedAt = clock.now();
+      let conflict: Conflict | undefined;
+      try {
+        const result = await runFunction(transaction);
+        const returnedAt = clock.now();
+        if (await transaction.commit()) {
+          turns.recordCommit();
+          return result;
+        }
+        const key = transaction.conflict;
+        conflict = key && { key, functionMs: returnedAt - startedAt, commitMs: clock.now() - returnedAt };
+      } catch (error) {
+        if (!transaction.isCompacted) throw error;
+      }
+      await turns.awaitRetry(attempts, conflict);
     }
   } finally {
-    turn?.pass();
+    turns.leave();
   }
 }
 

@@ -1,0 +1,114 @@
+/** Schedules the retries of one transaction: after a conflict, it takes turns with the client's other updates of the key. */
+import { createDeferred } from '#common/deferred.js';
+import { changing } from '../../api/kv.js';
+import { pause, pauseAfterConflict, type TimeLeft } from '../../calls/waiting.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
+import { type Conflict, Contention } from './contention.js';
+
+/** A turn covers retries for this long, so that the client's other transactions share the first backoffs. */
+const RETRIES_IN_TURN_MS = 100;
+
+interface ContendedKey {
+  readonly key: Buffer;
+  readonly contention: Contention;
+  /** The transactions that wait for a turn, and still need one. */
+  readonly waiting: Set<Turns>;
+}
+
+/** Holds back the client's other updates of `key` until `pass` is called. */
+interface Turn {
+  readonly key: Buffer;
+  readonly retriesUntil: number;
+  readonly pass: () => void;
+}
+
+/** The contended keys of each client, by their bytes as latin1 text. */
+const keysByClient = new WeakMap<object, Map<string, ContendedKey>>();
+
+export class Turns {
+  readonly #deps: RecipeDeps;
+  readonly #left: TimeLeft;
+  #contended: ContendedKey | undefined;
+  #current: Turn | undefined;
+
+  constructor(deps: RecipeDeps, left: TimeLeft) {
+    this.#deps = deps;
+    this.#left = left;
+  }
+
+  /** The turn in which the next attempt runs, if it needs one. */
+  get current(): Turn | undefined {
+    return this.#current;
+  }
+
+  /** Lets the transactions that wait for the same key run concurrently. */
+  releaseWaiting(): void {
+    this.#contended?.waiting.clear();
+  }
+
+  recordCommit(): void {
+    this.#contended?.contention.recordCommit();
+  }
+
+  /** Waits until the next attempt may start. Throws DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING. */
+  async awaitRetry(attempts: number, conflict: Conflict | undefined): Promise<void> {
+    const { clock } = this.#deps;
+    const turn = this.#current;
+    const isInTurn = turn !== undefined && conflict?.key.equals(turn.key) === true;
+    if (isInTurn) this.#contended?.contention.recordConflict(conflict, true);
+    const timer = turn && clock.setTimer(turn.pass, Math.max(0, turn.retriesUntil - clock.now()));
+    await pauseAfterConflict(this.#deps, attempts, this.#left()).finally(() => timer?.cancel());
+    if (turn !== undefined && clock.now() < turn.retriesUntil) return;
+    this.leave();
+    if (conflict === undefined) return;
+    const contended = this.#join(conflict.key);
+    if (!isInTurn) contended.contention.recordConflict(conflict, false);
+    this.#current = await this.#awaitTurn(contended);
+  }
+
+  /** Passes the turn on, and forgets the key if no other transaction contends for it. */
+  leave(): void {
+    const contended = this.#contended;
+    this.#current?.pass();
+    this.#current = this.#contended = undefined;
+    if (contended === undefined) return;
+    contended.waiting.delete(this);
+    contended.contention.calls -= 1;
+    if (contended.contention.calls === 0) keysByClient.get(this.#deps.kv)?.delete(contended.key.toString('latin1'));
+  }
+
+  #join(key: Buffer): ContendedKey {
+    const keys = keysByClient.get(this.#deps.kv) ?? new Map<string, ContendedKey>();
+    const id = key.toString('latin1');
+    const contended = keys.get(id) ?? { key, contention: new Contention(), waiting: new Set() };
+    keysByClient.set(this.#deps.kv, keys.set(id, contended));
+    contended.contention.calls += 1;
+    contended.waiting.add(this);
+    this.#contended = contended;
+    return contended;
+  }
+
+  async #awaitTurn({ key, contention, waiting }: ContendedKey): Promise<Turn | undefined> {
+    const { clock, kv, random } = this.#deps;
+    // A nested transaction would pause during the turn of the enclosing update.
+    const isNested = changing.active.length > 0;
+    for (;;) {
+      const { promise: passed, resolve: pass } = createDeferred<void>();
+      await new Promise<void>((start, reject) => {
+        kv.inTurn(key, () => (start(), passed), this.#left()).catch(reject);
+      });
+      if (!waiting.has(this)) return void pass();
+      const now = clock.now();
+      const { timeout = Infinity, signal } = this.#left();
+      const pauseMs = isNested ? 0 : contention.pauseMs(now, timeout, random);
+      if (pauseMs === 0) {
+        waiting.delete(this);
+        void passed.then(() => contention.recordTurn(clock.now() - now));
+        return { key, pass, retriesUntil: now + RETRIES_IN_TURN_MS };
+      }
+      // The shared backoff holds no turn, so that it does not delay `kv.update`.
+      pass();
+      await pause(clock, pauseMs, signal);
+    }
+  }
+}
