@@ -319,6 +319,7 @@ function createDeps(
     transport,
     endpoints: addresses,
     auth: credentials,
+    tls: options.transport === undefined ? tls : undefined,
     clock,
     random,
     logger,

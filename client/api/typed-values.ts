@@ -110,9 +110,19 @@ export class TypedValues<Input, Output> {
     }
     if (result.issues === undefined) return result.value;
     const issues: readonly SchemaIssue[] = result.issues;
-    const detail = `${what}: ${issues.map(({ message }) => message).join('; ')}`;
+    const detail = `${what}: ${issues.map(describeIssue).join('; ')}`;
     throw new QuorateError('INVALID_VALUE', { detail, cause: issues });
   }
+}
+
+/** Prefixes the message with the path of the field. A path can contain any key of a Map, which may have no text form. */
+function describeIssue({ message, path }: SchemaIssue): string {
+  if (!Array.isArray(path) || path.length === 0) return message;
+  const names = Array.from<NonNullable<SchemaIssue['path']>[number], string>(path, (segment) => {
+    const key = typeof segment === 'object' ? segment?.key : segment;
+    return key === undefined || typeof key === 'object' ? '?' : String(key);
+  });
+  return `${names.join('.')}: ${message}`;
 }
 
 /** Throws INVALID_ARGUMENT unless `schema` implements Standard Schema. Otherwise every value would seem invalid. */

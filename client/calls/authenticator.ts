@@ -44,10 +44,16 @@ export interface Tokens {
 }
 
 /** The token source of a client without credentials. */
-export const noTokens: Tokens = {
-  metadata: () => ({}),
-  refresh: () => Promise.reject(new QuorateError('AUTHENTICATION_FAILED', { detail: 'the client has no credentials' })),
-};
+export const noTokens = withoutLogin('the client has no credentials');
+
+/** The token source of a client whose only credential is its certificate. */
+export const certificateOnly = withoutLogin(
+  'the client certificate identifies no user: add a user with its common name, and check that the member has --trusted-ca-file',
+);
+
+function withoutLogin(detail: string): Tokens {
+  return { metadata: () => ({}), refresh: () => Promise.reject(new QuorateError('AUTHENTICATION_FAILED', { detail })) };
+}
 
 export class Authenticator implements Tokens {
   readonly #credentials: CredentialSource;

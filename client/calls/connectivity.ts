@@ -1,7 +1,7 @@
 /** Assembles the connections, the login and the cluster guard, for a client and for its renewer thread. */
 import { MemberRotation } from '../core/member-rotation.js';
 import type { Connection } from '../transport/transport.js';
-import { Authenticator, noTokens } from './authenticator.js';
+import { Authenticator, certificateOnly, noTokens } from './authenticator.js';
 import type { CallerOptions } from './caller.js';
 import type { CredentialSource } from './credentials.js';
 import { ConnectionManager, type ConnectionManagerOptions } from './failover/connection-manager.js';
@@ -10,7 +10,10 @@ import { GuardedConnection } from './guard/guarded-connection.js';
 import { probe } from './guard/probe.js';
 
 type Options = Pick<ConnectionManagerOptions, 'transport' | 'clock' | 'random' | 'onStep'> &
-  Pick<ClusterGuardDeps, 'endpoints' | 'logger' | 'isPassive'> & { readonly auth: CredentialSource | undefined };
+  Pick<ClusterGuardDeps, 'endpoints' | 'logger' | 'isPassive'> & {
+    readonly auth: CredentialSource | undefined;
+    readonly tls?: { readonly cert?: unknown; readonly certFile?: string } | undefined;
+  };
 
 export interface Connectivity extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'tokens'> {
   readonly connections: ConnectionManager;
@@ -20,7 +23,7 @@ export interface Connectivity extends Pick<CallerOptions, 'rotation' | 'connecti
 }
 
 export function createConnectivity(options: Options): Connectivity {
-  const { transport, endpoints, auth, clock, random } = options;
+  const { transport, endpoints, auth, tls, clock, random } = options;
   const rotation = new MemberRotation(endpoints, random);
   const connections: ConnectionManager = new ConnectionManager({
     ...options,
@@ -28,7 +31,7 @@ export function createConnectivity(options: Options): Connectivity {
     guarded: (connection) => (guard ? new GuardedConnection(guard, connection) : connection),
   });
   const authenticator = auth && new Authenticator(auth, connections, clock);
-  const tokens = authenticator ?? noTokens;
+  const tokens = authenticator ?? (tls?.certFile || tls?.cert ? certificateOnly : noTokens);
   const guard =
     transport.isSingleCluster === true
       ? undefined

@@ -74,7 +74,10 @@ it('a client certificate authenticates the user in its common name', async () =>
 });
 
 it('connect rejects a client certificate whose common name is not a user', async () => {
-  expect(await codeOf(as('mallory'))).toBe('AUTHENTICATION_FAILED');
+  await expect(as('mallory')).rejects.toMatchObject({
+    code: 'AUTHENTICATION_FAILED',
+    detail: expect.stringMatching(/client certificate.*common name/),
+  });
 });
 
 it('connect reads its endpoints and credentials from QUORATE_* environment variables', async () => {

@@ -21,6 +21,7 @@ const connectivity = createConnectivity({
   transport: new GrpcTransport(tls, proxy),
   endpoints: addresses,
   auth: auth && new CredentialSource(auth, readPassword, sharedClock, logger),
+  tls,
   clock: sharedClock,
   random: systemRandom,
   logger: silentLogger,

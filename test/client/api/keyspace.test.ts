@@ -95,6 +95,18 @@ describe('Keyspace (a key prefix with schema-validated values)', () => {
     expect(await setup.users().delete('a')).toMatchObject({ deleted: 1 });
   });
 
+  it.each([
+    [undefined, 'wrong'],
+    [[], 'wrong'],
+    [['pools', 0, 'size'], 'pools.0.size: wrong'],
+    [[{ key: 'pools' }, { key: Symbol('id') }], 'pools.Symbol(id): wrong'],
+    [[null, { key: Object.create(null) }], '?.?: wrong'],
+  ])('names the invalid field with the path %j', async (path, text) => {
+    const validate = () => ({ issues: [{ message: 'wrong', path: path as never }] });
+    const users = new Setup().users({ value: { '~standard': { ...schema['~standard'], validate } } });
+    await expect(users.put('a', { name: '' })).rejects.toMatchObject({ detail: `the value to write: ${text}` });
+  });
+
   it('rejects with INVALID_VALUE when a stored value fails the schema or is not JSON', async () => {
     const setup = new Setup();
     setup.stored = [kv('users/a', '{}')];
