@@ -57,13 +57,12 @@ import { TxnReleases } from './api/txn-releases.js';
 import type { StandardSchema } from './api/standard-schema.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
-import { withDefaultSchema } from './api/typed-values.js';
 import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchOptions, type WatchDeps } from './api/watch.js';
 import { invalidArgument } from './core/quorate-error.js';
 import { shareAcrossCopies } from './core/shared-class.js';
 import { Feed, type FeedOptions } from './recipes/feed/feed.js';
 import { Partitions, type PartitionsOptions } from './recipes/partitions/partitions.js';
-import { Queue, QUEUE_OPTIONS, type QueueOptions } from './recipes/queue/queue.js';
+import { Queue, type QueueOptions, withDefaultSchema } from './recipes/queue/queue.js';
 import { Registry } from './recipes/registry/registry.js';
 import type { WorkDeps } from './recipes/runtime/worker.js';
 
@@ -262,7 +261,10 @@ export class Client implements AsyncDisposable {
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
-  election(name: string): FullElection {
+  election<
+    // A call uses the default. Fakes, `Parameters` and `ReturnType` use the constraint, which is the result type of 0.6.0.
+    Types extends [Election] = [FullElection],
+  >(name: string): Types[0] {
     checkOptions(this.#deps, 'client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
     const { observe, admin } = this.#deps;
@@ -378,8 +380,13 @@ export class Client implements AsyncDisposable {
   }
 
   /** Returns a work queue whose jobs match the schema `options.value`, or else are plain JSON. Throws UNSUPPORTED on etcd. */
-  queue<Input, Output = Input>(name: string, options: Partial<QueueOptions<Input, Output>> = {}): Queue<Input, Output> {
-    return new Queue<Input, Output>(this.#recipeDeps, name, withDefaultSchema(options, QUEUE_OPTIONS));
+  queue<Input, Output = Input>(name: string, options?: Partial<QueueOptions<Input, Output>>): Queue<Input, Output>;
+  // No call matches this overload. It makes the unannotated `options` of a fake `any`, instead of optional.
+  queue<Input, Output = Input>(name: never, options: any): Queue<Input, Output>; // oxlint-disable-line typescript/no-explicit-any
+  // The signature of 0.6.0 comes last, where `Parameters` and mock libraries read it.
+  queue<Input, Output = Input>(name: string, options: QueueOptions<Input, Output>): Queue<Input, Output>;
+  queue<Input, Output>(name: string, options: Partial<QueueOptions<Input, Output>> = {}): Queue<Input, Output> {
+    return new Queue<Input, Output>(this.#recipeDeps, name, withDefaultSchema(options));
   }
 
   /** Returns a change feed: the changes under a prefix, with a cursor that outlives its consumers. */

@@ -75,6 +75,7 @@ export {
   type TxnResult,
 } from './api/txn.js';
 export type { Watch, WatchBatch, WatchOptions } from './api/watch.js';
+export { whenHeld } from './api/when-held.js';
 export type { Credentials, FileCredentials } from './calls/credentials.js';
 export { callError } from './calls/call-faults.js';
 export type { CallOptions, ClientState } from './calls/caller.js';

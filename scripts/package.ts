@@ -17,9 +17,9 @@ import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
 import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
+import { makeStructural, withdrawInternals } from './declarations.js';
 import { entryPoints } from './entry-points.js';
 import { removeStaleOutputs } from './stale-outputs.js';
-import { admitOlderFakes, keepRequiredOptions, makeStructural } from './structural-types.js';
 
 const root = join(import.meta.dirname, '..');
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
@@ -91,8 +91,8 @@ async function addFile(source: string, place: string, target: string, isCommonJs
     .replaceAll("'#common/", `'${up}/common/`)
     .replaceAll("'@quorate/proto/", `'${up}/proto/`)
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
-  if (source.startsWith(join(root, 'client', sep)) && place.endsWith('.d.ts'))
-    code = keepRequiredOptions(admitOlderFakes(makeStructural(code)));
+  if (place.endsWith('.d.ts'))
+    code = withdrawInternals(source.startsWith(join(root, 'client', sep)) ? makeStructural(code) : code);
   if (isCommonJs && place.endsWith('.js')) {
     for (const name of modulesOnly) code = code.replaceAll(`from '${name}'`, `from '${up}/${name}/index.js'`);
     code = await toCommonJs(code);

@@ -12,6 +12,7 @@ import { LeaseStalls } from '../core/lease-stalls.js';
 import { leaseTermsOf } from '../core/lease-terms.js';
 import { inGrace, type OutageOptions } from '../core/outage-options.js';
 import { QuorateError } from '../core/quorate-error.js';
+import { defineWhenHeld } from './when-held.js';
 import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
@@ -215,13 +216,10 @@ export class Lease implements AsyncDisposable {
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
   }
 
-  /**
-   * Waits while the lease is at risk, and resolves once it is held. There is no default timeout.
-   *
-   * @throws LEASE_LOST, DEADLINE_EXCEEDED or CANCELED.
-   */
-  async whenHeld(options: CallOptions = {}): Promise<void> {
-    await this.whenDecided(options, () => this.assertAlive());
+  /** @deprecated Use the function `whenHeld(lease, options)`, which is typed. */
+  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
+  static {
+    defineWhenHeld(this.prototype, (lease, options) => lease.whenDecided(options, () => lease.assertAlive()));
   }
 
   /** @internal @hidden Waits until the lease is held or lost, and calls `check` at that moment. */
@@ -274,7 +272,7 @@ export class Lease implements AsyncDisposable {
     });
   }
 
-  /** @internal Ends a lease that its keeper has lost. */
+  /** @internal Ends a lease that its keeper has lost. Applications listen to `signal`. */
   onLost(): void {
     this.#loss = elapsedAtMost(this.#renewedAt, momentOf(this.#args.deps.clock)) < this.ttlMs ? 'early' : 'onTime';
     this.#wasLostInOutage = this.#loss === 'onTime' || this.isDisconnected || this.#args.deps.state() !== 'connected';
@@ -297,7 +295,10 @@ export class Lease implements AsyncDisposable {
     return this.#wasLostInOutage && this.#unrecorded > 0 ? (this.#recorded ??= createDeferred()).promise : undefined;
   }
 
-  /** @internal Like `revoke`, but retries until the cluster responds or the client closes. Never rejects. */
+  /**
+   * @internal Like `revoke`, but retries until the cluster responds or the client closes. Never rejects.
+   * Applications call `revoke`.
+   */
   async giveUp(): Promise<void> {
     // A worker that stops during an outage must still record its finished work.
     if (this.#end === undefined && this.#unrecorded > 0)
@@ -306,13 +307,16 @@ export class Lease implements AsyncDisposable {
     this.#givenUpAt = Math.min(this.#givenUpAt, this.#args.deps.clock.now());
   }
 
-  /** @internal Revokes a lease without locks and keys while the client closes. If that fails, the lease expires. */
+  /**
+   * @internal Revokes a lease without locks and keys while the client closes. If that fails, the lease expires.
+   * Applications call `revoke`.
+   */
   discard(): void {
     const request = { ...leaseRevoke(this.end('the client was closed').id), isOptional: true };
     this.#args.deps.caller.call(request, {}).catch(() => undefined);
   }
 
-  /** @internal Stops the keepalives and aborts `signal`, without a request. Idempotent. */
+  /** @internal Stops the keepalives and aborts `signal`, without a request. Idempotent. Applications call `revoke`. */
   end(cause: string): EndedLease {
     if (this.#end !== undefined) return this.#end;
     const { leaseKeeper, clock } = this.#args.deps;

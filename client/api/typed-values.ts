@@ -1,5 +1,4 @@
 /** Converts between stored bytes and values that a schema has validated, for keyspaces and recipes. */
-import { isRecord } from '../core/argument-types.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Bytes } from '../wire/bytes.js';
 import { findLossInJson } from './json-loss.js';
@@ -24,7 +23,7 @@ export const jsonOrUndefined: Codec = {
 };
 
 /** Rejects the values that a reader would get back with another type, because no schema converts them. */
-const plainJson: Codec = {
+export const plainJson: Codec = {
   ...json,
   encode(value) {
     const lost = value === undefined ? 'undefined' : findLossInJson(value);
@@ -39,21 +38,6 @@ class JsonLoss extends Error {}
 
 export function anyValue<Value>(): StandardSchema<Value, Value> {
   return { '~standard': { version: 1, vendor: 'quorate', validate: (value) => ({ value: value as Value }) } };
-}
-
-/**
- * Completes options that omit the schema, for plain JSON values. Options that may hold a misplaced or unset schema are
- * returned unchanged, so that a mistake never turns validation off.
- */
-export function withDefaultSchema<Options extends { readonly value: unknown; readonly codec?: Codec }>(
-  options: Partial<Options>,
-  known: object,
-): Options {
-  const isOmitted =
-    isRecord(options) &&
-    !('value' in options || '~standard' in options) &&
-    Object.keys(options).every((name) => name in known);
-  return (isOmitted ? { ...options, value: anyValue(), codec: options.codec ?? plainJson } : options) as Options;
 }
 
 const SCHEMA_RULE = 'must be a Standard Schema, as from zod or valibot';

@@ -30,7 +30,7 @@ export function outageGraceOf(options: OutageOptions & DisconnectOptions): numbe
 
 /** Returns the LEASE_AT_RISK error of a lease in its outage grace. */
 export function inGrace(lease: string): QuorateError {
-  const detail = `lease ${lease} is in its outageGrace, so another process may have taken over`;
+  const detail = `lease ${lease} is in its outageGrace, so another process may have taken over; whenHeld(lock) waits for the cluster`;
   return Object.defineProperty(new QuorateError('LEASE_AT_RISK', { detail }), IN_GRACE, {});
 }
 

@@ -2,7 +2,15 @@
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { AcquireOptions, CallOptions, Client, Grant, Lease, LeaseGrantOptions } from '@quorate/client';
+import {
+  type AcquireOptions,
+  type CallOptions,
+  type Client,
+  type Grant,
+  type Lease,
+  type LeaseGrantOptions,
+  whenHeld,
+} from '@quorate/client';
 import type { Exit } from '../core/exit.js';
 import { toFailure } from '../core/failure.js';
 import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.js';
@@ -22,7 +30,7 @@ const NOTICE_DELAY_MS = 1_000;
 
 /** A held mutex, or the term of an election. */
 export interface Holding {
-  readonly grant: Pick<Grant, 'token' | 'state' | 'remainingMs' | 'signal' | 'whenHeld'>;
+  readonly grant: Pick<Grant, 'token' | 'state' | 'remainingMs' | 'signal' | 'assertHeld'>;
   release(options: CallOptions): Promise<unknown>;
 }
 
@@ -91,7 +99,7 @@ export async function runHolding(call: Call, acquirer: Acquirer): Promise<Exit |
       running = undefined;
       if (stoppedBy !== undefined) giveUp.abort(stoppedBy);
       if (held.lease.state === 'atRisk') output.note('quoratectl: waiting for the cluster to confirm the lock');
-      await held.grant.whenHeld({ signal: giveUp.signal }).catch(() => giveUp.signal.throwIfAborted());
+      await whenHeld(held.grant, { signal: giveUp.signal }).catch(() => giveUp.signal.throwIfAborted());
       if (held.grant.state === 'lost') end = { kind: 'lost' };
     }
     // If the release fails, the lock becomes free when its lease expires.

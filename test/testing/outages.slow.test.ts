@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { type AcquireOptions, type Grant, isLockLost } from '../../client/index.js';
+import { type AcquireOptions, type Grant, isLockLost, whenHeld } from '../../client/index.js';
 import { explore, type ExploreOptions, type Fault, type TestCluster } from '../../testing/index.js';
 import { failureOf, finish, OPTIONS } from './instance-fixture.js';
 
@@ -20,7 +20,7 @@ const service = (guard: 'signal' | 'fence' | 'whenHeld', options: AcquireOptions
     cluster.spawn(name, async (client, { sleep, track }) => {
       const work = async (lock: Grant) => {
         while (!lock.signal.aborted) {
-          if (guard === 'whenHeld') await lock.whenHeld();
+          if (guard === 'whenHeld') await whenHeld(lock);
           await track(() => write(lock));
           await sleep(1_000);
         }
@@ -92,7 +92,10 @@ describe('explore with outages', () => {
   });
 });
 
-describe('whenHeld', () => {
+describe.each<[string, typeof whenHeld]>([
+  ['function', whenHeld],
+  ['method', (owner, options) => (owner as Grant).whenHeld(options)],
+])('the %s whenHeld', (_, wait) => {
   it.each(['lock', 'lease'])('of a %s is a step once it resolves, and keeps its options', async (sort) => {
     const replay: Fault[] = [
       { kind: 'crashMember', targets: ['m1'], duration: 15_000, at: 1_000, outage: true },
@@ -104,8 +107,8 @@ describe('whenHeld', () => {
           ? client.mutex('m').acquire(GRACE)
           : client.lease.grant({ ttl: 10_000, ...GRACE }));
         await sleep(12_000);
-        await assert.rejects(held.whenHeld({ timeout: 1_000 }), { code: 'DEADLINE_EXCEEDED' });
-        await held.whenHeld();
+        await assert.rejects(wait(held, { timeout: 1_000 }), { code: 'DEADLINE_EXCEEDED' });
+        await wait(held);
         await sleep(10);
       });
       expect(cluster.timeline.join()).toMatch(/m1 restarts.*a has checked its lock at test.testing.outages/);

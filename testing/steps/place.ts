@@ -59,9 +59,10 @@ export function currentPlace(): Place {
   return place;
 }
 
-/** Returns whether Quorate's own code has called the running function `callee`. */
+/** Returns whether Quorate's own code has called the running function `callee`. `whenHeld` only forwards a call. */
 export function isCalledByQuorate(callee: AnyFunction): boolean {
-  return isOwnFile(callSites(callee, 1)[0]?.getFileName() ?? '');
+  const [caller = '', outer = ''] = callSites(callee, 2).map((site) => site.getFileName() ?? '');
+  return isOwnFile(isOwnFile(caller, /^client[/\\]api[/\\]when-held\./) ? outer : caller);
 }
 
 function chooseFrames(sites: readonly NodeJS.CallSite[]): readonly NodeJS.CallSite[] {

@@ -1,4 +1,5 @@
-import type { Caller, CallOptions } from '../../calls/caller.js';
+import { defineWhenHeld, whenHeld } from '../../api/when-held.js';
+import type { Caller } from '../../calls/caller.js';
 import type { Grant, GrantState } from '../locks/grant.js';
 import { defineHolder, holderOf } from '../../core/holder.js';
 import { printAsJson } from '../../lib/printing.js';
@@ -47,9 +48,10 @@ export class CronRun {
   assertHeld(): void {
     this.#grant.assertHeld();
   }
-  /** Waits while the run's lock is at risk. See {@link Grant.whenHeld}. */
-  whenHeld(options: CallOptions = {}): Promise<void> {
-    return this.#grant.whenHeld(options);
+  /** @deprecated Use the function `whenHeld(run, options)`, which is typed. */
+  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
+  static {
+    defineWhenHeld(this.prototype, (run, options) => whenHeld(run.#grant, options));
   }
   toJSON(): object {
     const { scheduledAt, attempt, token, state, remainingMs } = this;

@@ -166,7 +166,7 @@ export class Schedules {
     }
   }
 
-  /** @internal */
+  /** @internal Applications call `client.cron`. */
   async start(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
     checkName(name);
     const given = specFrom(options);

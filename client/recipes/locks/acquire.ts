@@ -6,6 +6,7 @@
 import type { Lease } from '../../api/lease.js';
 import { isStillHeld } from '../../api/outage-grace.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
+import { whenHeld } from '../../api/when-held.js';
 import type { CallOptions, ClientState } from '../../calls/caller.js';
 import type { DroppedCalls } from '../../calls/dropped-calls.js';
 import { withTimeout } from '../../calls/waiting.js';
@@ -354,7 +355,7 @@ async function confirm(
   const held = { attempt: attempt.id, name: attempt.spec.names[0] as Buffer, change, token };
   const left = (): number => Math.max(1, attempt.deadlineAt - deps.clock.now());
   for (let checked = lapses; lease.hasLapsedSince(checked); ) {
-    await lease.whenHeld({ signal: attempt.signal, timeout: left() });
+    await whenHeld(lease, { signal: attempt.signal, timeout: left() });
     checked = lease.lapses;
     const isHeld = await underLease(lease, attempt.signal, (signal) =>
       withRetries(deps, { signal, timeout: left() }, (options) => isStillHeld(deps, held, options)),

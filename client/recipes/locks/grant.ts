@@ -3,6 +3,7 @@ import type { Lease } from '../../api/lease.js';
 import { withDrift } from '../../api/lease-revoker.js';
 import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
+import { defineWhenHeld, whenHeld } from '../../api/when-held.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { nextSerial, originOf, withOrigin } from '../../core/error-origin.js';
@@ -25,7 +26,7 @@ import { releaseAbandoned, release } from './release.js';
 import type { GrantTracer } from './grant-trace.js';
 import { entryOf, type GrantValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import { underLease, whenHeld } from '../runtime/under-lease.js';
+import { underLease, whenConfirmed } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
 import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
 import { LazyAbortController } from '../runtime/stopping.js';
@@ -202,17 +203,10 @@ export class Grant implements AsyncDisposable {
     }
   }
 
-  /**
-   * Waits while the lock is at risk, as during its `outageGrace`, and resolves once {@link Grant.assertHeld} passes.
-   * There is no default timeout.
-   *
-   * @throws GRANT_LOST, DEADLINE_EXCEEDED or CANCELED.
-   * @example
-   * await lock.whenHeld({ signal: lock.stopSignal });
-   * await sendInvoice();
-   */
-  whenHeld(options: CallOptions = {}): Promise<void> {
-    return whenHeld(this.#lease, this, options, this.#watching.signal);
+  /** @deprecated Use the function `whenHeld(lock, options)`, which is typed. */
+  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
+  static {
+    defineWhenHeld(this.prototype, (lock, options) => whenConfirmed(lock.#lease, lock, options, lock.#watching.signal));
   }
 
   /**
@@ -268,13 +262,19 @@ export class Grant implements AsyncDisposable {
     this.#setDelay(this.#args.lockDelay);
   }
 
-  /** @internal Sets a callback that runs once, when the lock, permit or leadership is lost or its release begins. */
+  /**
+   * @internal Sets a callback that runs once, when the lock, permit or leadership is lost or its release begins.
+   * It replaces the SDK's own callback, so applications listen to `signal` and await `release`.
+   */
   whenOver(callback: () => void): void {
     if (this.#isHeld) this.#onOver = callback;
     else callback();
   }
 
-  /** @internal Sets a callback that runs when the signals abort. Unlike a listener, it creates no signal. */
+  /**
+   * @internal Sets a callback that runs when the signals abort. Unlike a listener, it creates no signal.
+   * It replaces the SDK's own callback, so applications listen to `signal`.
+   */
   whenLost(callback: (() => void) | undefined): void {
     this.#onLoss = callback;
   }
@@ -290,7 +290,10 @@ export class Grant implements AsyncDisposable {
     this.#stopping.abort(() => reason);
   }
 
-  /** @internal Marks the lock as lost, which aborts `signal`, and only then releases it. */
+  /**
+   * @internal Marks the lock as lost, which aborts `signal`, and only then releases it.
+   * Applications call `release`.
+   */
   forfeit(detail: string): void {
     this.#on('forfeit', detail);
   }
@@ -361,6 +364,7 @@ export class Grant implements AsyncDisposable {
   /**
    * @internal Releases the lock, but resolves after `timeout` during an outage. Retries continue in the background.
    * Resolves with a GRANT_LOST error unless the lock was certainly held until this call or the holder's own release.
+   * Applications call `release`.
    */
   async leave(timeout: number): Promise<QuorateError | undefined> {
     try {
@@ -383,7 +387,7 @@ export class Grant implements AsyncDisposable {
   /** @internal @hidden Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
   finish(timeout: number): Promise<QuorateError | undefined> {
     const leave = (): Promise<QuorateError | undefined> => this.leave(timeout);
-    return this.#lease.isInGrace ? this.whenHeld({ signal: this.stopSignal }).then(leave, leave) : leave();
+    return this.#lease.isInGrace ? whenHeld(this, { signal: this.stopSignal }).then(leave, leave) : leave();
   }
 
   /** @internal @hidden Leaves the coming release to `background`, if the lease then proves that the lock is held. */

@@ -1,5 +1,6 @@
 import { ownCopy } from '#common/own-copy.js';
 import type { Op } from '../../api/txn.js';
+import { defineWhenHeld, whenHeld } from '../../api/when-held.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { defineHolder, holderOf } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
@@ -40,10 +41,17 @@ export class Term {
   }
   /**
    * Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. Always set;
-   * optional in the published `Term` so that older fakes compile, and required in {@link FullTerm}.
+   * optional here so that older fakes compile, and required in {@link FullTerm}.
    */
-  get lostSignal(): AbortSignal {
-    return this.#grant.signal;
+  declare readonly lostSignal?: AbortSignal;
+  static {
+    // TypeScript has no optional getters.
+    Object.defineProperty(this.prototype, 'lostSignal', {
+      configurable: true,
+      get(this: Term) {
+        return this.#grant.signal;
+      },
+    });
   }
   /**
    * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
@@ -72,9 +80,10 @@ export class Term {
   assertHeld(): void {
     this.#grant.assertHeld();
   }
-  /** Waits while the leadership is at risk. See {@link Grant.whenHeld}. */
-  whenHeld(options: CallOptions = {}): Promise<void> {
-    return this.#grant.whenHeld(options);
+  /** @deprecated Use the function `whenHeld(term, options)`, which is typed. */
+  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
+  static {
+    defineWhenHeld(this.prototype, (term, options) => whenHeld(term.#grant, options));
   }
   /** Publishes a new value to observers. Rejects with GRANT_LOST or GRANT_NOT_FOUND if the term has ended. */
   proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
@@ -103,11 +112,11 @@ export class Term {
     defineHolder(this.prototype, (term) => #grant in term && holderOf(term.#grant));
     printAsJson(Term);
   }
-  /** @internal Aborts `stopSignal`. */
+  /** @internal Aborts `stopSignal`. Applications abort the `signal` option of `lead`. */
   requestStop(reason: unknown): void {
     this.#grant.requestStop(reason);
   }
-  /** @internal Aborts `signal` because the client is closing. */
+  /** @internal Aborts `signal` because the client is closing. Applications call `resign`, or return from the callback. */
   stop(): void {
     this.#isStopped = true;
     this.#ending?.abort(stillHeld('the client is closing'));
@@ -130,7 +139,7 @@ export class Term {
 export interface FullTerm extends Term {
   /** Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. */
   readonly lostSignal: AbortSignal;
-  /** Waits while the leadership is at risk. See {@link Grant.whenHeld}. */
+  /** @deprecated Use the function `whenHeld(term, options)`. */
   readonly whenHeld: (options?: CallOptions) => Promise<void>;
   /** Resigns at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>;

@@ -1,5 +1,5 @@
 import type { Lease } from '../../api/lease.js';
-import type { CallOptions } from '../../calls/caller.js';
+import { defineWhenHeld } from '../../api/when-held.js';
 import { defineHolder } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -7,7 +7,7 @@ import type { Guard } from '../../wire/txn-wire.js';
 import { lost, type Worker } from '../runtime/worker.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { LazyAbortController } from '../runtime/stopping.js';
-import { whenHeld } from '../runtime/under-lease.js';
+import { whenConfirmed } from '../runtime/under-lease.js';
 
 /** A partition or job that this process has been given. It works with `txn.require`, `fence` and `fenced`, like a lock. */
 export class Assignment {
@@ -70,14 +70,12 @@ export class Assignment {
     }
   }
 
-  /**
-   * Waits while the assignment is at risk, as during its `outageGrace`, and resolves once
-   * {@link Assignment.assertHeld} passes. There is no default timeout.
-   *
-   * @throws GRANT_LOST, DEADLINE_EXCEEDED or CANCELED.
-   */
-  whenHeld(options: CallOptions = {}): Promise<void> {
-    return whenHeld(this.#lease, this, options, this.#ended.signal);
+  /** @deprecated Use the function `whenHeld(owner, options)`, which is typed. */
+  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
+  static {
+    defineWhenHeld(this.prototype, (owner, options) =>
+      whenConfirmed(owner.#lease, owner, options, owner.#ended.signal),
+    );
   }
 
   /** @internal */
@@ -101,13 +99,16 @@ export class Assignment {
     this.stop(reason);
   }
 
-  /** @internal Aborts both signals. The assignment stays held until `end`. */
+  /**
+   * @internal Aborts both signals. The assignment stays held until `end`.
+   * Applications return from the callback, or throw.
+   */
   stop(reason: string): void {
     this.#ending.abort(() => withUnknownOutcome(lost(reason)));
     this.#stopping.abort(() => this.signal.reason);
   }
 
-  /** @internal */
+  /** @internal Applications return from the callback, or throw. */
   end(reason: string): void {
     this.#disown(reason);
     this.stop(reason);

@@ -2,7 +2,8 @@ import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '#common/recipes/qu
 import type { Lease } from '../../api/lease.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { addition, cmp, del, get, type Op } from '../../api/txn.js';
-import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
+import { anyValue, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.js';
+import { isRecord } from '../../core/argument-types.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
@@ -90,7 +91,7 @@ export interface DeadLetter {
   readonly payload: Uint8Array;
 }
 
-export const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = { value: true, codec: true, maxDepth: true };
+const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = { value: true, codec: true, maxDepth: true };
 const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, delay: true, rerun: true };
 const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   concurrency: true,
@@ -343,4 +344,19 @@ export class Queue<Input, Output = Input> {
       ),
     };
   }
+}
+
+/**
+ * Completes options that omit the schema, for plain JSON values. Options that may hold a misplaced or unset schema are
+ * returned unchanged, so that a mistake never turns validation off.
+ */
+export function withDefaultSchema<Input, Output>(
+  options: Partial<QueueOptions<Input, Output>>,
+): QueueOptions<Input, Output> {
+  const isOmitted =
+    isRecord(options) &&
+    !('value' in options || '~standard' in options) &&
+    Object.keys(options).every((name) => name in QUEUE_OPTIONS);
+  const completed = isOmitted ? { ...options, value: anyValue(), codec: options.codec ?? plainJson } : options;
+  return completed as QueueOptions<Input, Output>;
 }

@@ -27,7 +27,7 @@ export async function underLease<Result>(
 }
 
 /** Implements `whenHeld` for a lock, job or partition on `lease`. `ended` aborts when `owner` is lost or released. */
-export function whenHeld(
+export function whenConfirmed(
   lease: Lease,
   owner: { assertHeld(): void },
   options: CallOptions,

@@ -95,6 +95,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       fence: [name, lock],
       cmp: ['k'],
       isReady: [client],
+      whenHeld: [lock, CALL],
       isLockLost: [new Error('x')],
       isQuorateError: [new Error('x'), 'FENCED'],
       parseEndpoints: [['m:1']],

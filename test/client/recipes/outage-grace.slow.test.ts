@@ -1,12 +1,12 @@
 /** Tests `outageGrace` in every recipe that runs a callback under a lease of its own. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, type Grant, put } from '../../../client/index.js';
+import { type Client, type Grant, put, whenHeld } from '../../../client/index.js';
 import { createDeferred } from '../../../common/deferred.js';
 import { queueKeys } from '../../../common/recipes/queue.js';
 import { ownerKey } from '../../../common/recipes/partitions.js';
 import { testCluster } from '../../../testing/index.js';
 
-type Handle = Pick<Grant, 'token' | 'signal' | 'assertHeld'> & Partial<Pick<Grant, 'whenHeld'>>;
+type Handle = Pick<Grant, 'token' | 'signal' | 'assertHeld'>;
 
 interface Recipe {
   /** Starts work that calls `body` once. */
@@ -151,7 +151,7 @@ describe.each(rows)('%s with outageGrace', (_, recipe) => {
     const { cluster, calls, handle, finish, endOutage } = await beginOutage(recipe);
     await cluster.advance(30_000);
     expect(await outcomeOf(() => handle.assertHeld())).toMatchObject({ code: 'LEASE_AT_RISK' });
-    const held = outcomeOf(() => handle.whenHeld?.().then(() => handle.assertHeld()));
+    const held = outcomeOf(() => whenHeld(handle).then(() => handle.assertHeld()));
     await endOutage();
     expect([await held, handle.signal.aborted, calls.length]).toEqual(['held', false, 1]);
     finish.resolve();
@@ -176,7 +176,7 @@ describe.each(rows)('%s with outageGrace', (_, recipe) => {
     const { cluster, handle, finish } = await beginOutage(recipe);
     await cluster.advance(options.outageGrace);
     expect(handle.signal.aborted).toBe(false);
-    const held = outcomeOf(() => handle.whenHeld?.());
+    const held = outcomeOf(() => whenHeld(handle));
     await cluster.advance(10_000);
     expect(handle.signal.aborted).toBe(true);
     expect(await held).toMatchObject({ code: 'GRANT_LOST' });
@@ -212,7 +212,7 @@ it.each(rows.flatMap(([name, recipe]) => (recipe.take ? [[name, recipe, recipe.t
   async (_, recipe, take) => {
     const { cluster, operator, errors, handle, finish } = await beginOutage(recipe);
     await cluster.advance(15_000);
-    const held = outcomeOf(() => handle.whenHeld?.());
+    const held = outcomeOf(() => whenHeld(handle));
     cluster.isolate('client');
     cluster.restart('m1');
     await cluster.advanceUntil(take(operator));

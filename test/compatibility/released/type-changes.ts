@@ -9,6 +9,8 @@ import {
   TypeFlags,
 } from 'typescript/unstable/sync';
 
+export const ADVICE = 'see "Add an ability to the SDK" in docs/extending.md';
+
 /** Whether a program writes a value, such as options, or reads it, such as a result. */
 type Use = 'write' | 'read';
 

@@ -16,13 +16,13 @@ import { API, type Project } from 'typescript/unstable/sync';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Release, RELEASES } from './old-release.js';
 import { releasedFile } from './released-data.js';
-import { TypeChanges } from './type-changes.js';
+import { ADVICE, TypeChanges } from './type-changes.js';
 
 const root = resolve(import.meta.dirname, '../../..');
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-types-')));
 /** Types are kept compatible since 0.3.0. */
 const releases = RELEASES.slice(3);
-/** A new member of a class breaks only a hand-written fake of the whole class. For new ones, see `admitOlderFakes`. */
+/** A new member of a class breaks only a hand-written fake of the whole class. This list must not grow. */
 const NEW_CLASS_MEMBERS = ['Client.locks', 'Grant.entry', 'Grant.wantedSignal', 'Term.entry'];
 
 const PROGRAM = `
@@ -155,6 +155,31 @@ const ELECTION_CALLS = `
   // @ts-expect-error
   await election.lead((own) => own.lostSignal.abort());`;
 
+const WHEN_HELD = `
+  import { whenHeld } from 'quorate';
+  import type { CronRun, FeedLock, Grant, Job, Lease, Mutex, Partition, Term, WebLock } from 'quorate';
+  declare const owner: CronRun | FeedLock | Grant | Job<string> | Lease | Partition | Term | WebLock;
+  declare const mutex: Mutex;
+  export const held: Promise<void> = whenHeld(owner, { timeout: 1_000 });
+  // @ts-expect-error
+  await whenHeld(owner, 1_000);
+  // @ts-expect-error
+  if (await whenHeld(owner)) {}
+  // @ts-expect-error
+  await whenHeld(mutex);
+  // @ts-expect-error
+  await whenHeld(mutex.acquire());`;
+/** The annotations that the upgrade steps from 0.6.0 recommend. */
+const ANNOTATIONS = `
+  import type { Client, Term } from 'quorate';
+  import { z } from 'zod';
+  declare const client: Client, other: Term;
+  declare function traced<A extends unknown[], R>(call: (...args: A) => R): (...args: A) => R;
+  const election = client.election('e');
+  export const count: number = await traced(election.lead.bind(election)<number>)(() => 1);
+  await traced(client.queue.bind(client)<string, string>)('q', { value: z.string() }).process((job) => job.value.trim());
+  await election.lead((term) => { let current: Term = term; current = other; });`;
+
 /** Declarations, in which the newer version adds the text between « and », and the expected findings. */
 const SAMPLES: readonly (readonly [string, ...string[]])[] = [
   ['interface A { a: 1; «b: 1» }', 'A.b: new required field'],
@@ -233,6 +258,8 @@ beforeAll(() => {
     write('current/members.ts', NEWER_MEMBERS),
     ...['1e92becd', 'current'].map((version) => write(`${version}/election-fakes.ts`, ELECTION_FAKES)),
     write('current/election-calls.ts', ELECTION_CALLS),
+    write('current/when-held.ts', WHEN_HELD),
+    write('current/annotations.ts', ANNOTATIONS),
     ...SAMPLES.flatMap(([text], index) => [
       write(`before${index}.d.ts`, `export ${text.replaceAll(/«.*?»/g, '')}`),
       write(`after${index}.d.ts`, `export ${text.replaceAll(/[«»]/g, '')}`),
@@ -257,7 +284,10 @@ describe.each(releases)('the types of release %s', (release) => {
       release === releases.at(-1),
     );
     const accepted = NEW_CLASS_MEMBERS.map((name) => `${name}: new class member`);
-    expect(changes.filter((change) => !accepted.includes(change))).toEqual([]);
+    expect(
+      changes.filter((change) => !accepted.includes(change)),
+      ADVICE,
+    ).toEqual([]);
   });
 
   it('compile the same program as the current types', () => {
@@ -287,6 +317,14 @@ it.each(['1e92becd', 'current'])('fakes of elections, terms and clients compile 
 
 it('campaign, leader and the members of their terms have exact types', () => {
   expect(errorsOf('current/election-calls.ts')).toEqual([]);
+});
+
+it('the function whenHeld accepts every owner, and has exact types', () => {
+  expect(errorsOf('current/when-held.ts')).toEqual([]);
+});
+
+it('generic wrappers and term variables of 0.6.0 compile with annotations', () => {
+  expect(errorsOf('current/annotations.ts')).toEqual([]);
 });
 
 describe('TypeChanges', () => {
