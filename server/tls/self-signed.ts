@@ -1,9 +1,10 @@
 /** Generates the self-signed certificates of `--auto-tls` and `--peer-auto-tls`, which give encryption without a CA. */
 import { createPublicKey, generateKeyPair, randomBytes, sign } from 'node:crypto';
-import { mkdir, open, readFile, realpath, rename, stat } from 'node:fs/promises';
+import { mkdir, readFile, realpath, stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
+import { replaceFile } from '#common/platform/replace-file.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { messageOf } from '../lib/quorate-error.js';
@@ -75,7 +76,7 @@ export class SelfSignedFiles {
   async #write(plan: RenewalPlan, stored: Credentials | undefined): Promise<void> {
     const { settings, hosts, validYears, clock, logger } = this.#deps;
     const { certFile, keyFile } = settings;
-    if (!plan.includes('new')) return replaceFile(certFile, plan.map(String).join(''));
+    if (!plan.includes('new')) return replacePem(certFile, plan.map(String).join(''));
     // With the same key, a renewal replaces one file, and so is atomic.
     const keepsKey = stored?.generations.every(canReuseKey) === true;
     const key = keepsKey ? await readFile(keyFile, 'utf8') : await generateKey();
@@ -85,9 +86,9 @@ export class SelfSignedFiles {
     const created = await selfSigned(key, hosts, Math.max(clock.wallTime() + validYears * YEAR_MS, minimumEnd));
     if (!keepsKey) {
       await mkdir(dirname(certFile), { recursive: true, mode: 0o700 });
-      await replaceFile(keyFile, key);
+      await replacePem(keyFile, key);
     }
-    await replaceFile(
+    await replacePem(
       certFile,
       keepsKey ? plan.map((one) => (one === 'new' ? created : one.toString())).join('') : created,
     );
@@ -96,22 +97,9 @@ export class SelfSignedFiles {
 }
 
 /** Replaces a file atomically. It keeps a symbolic link, the mode and the group, which may give clients access. */
-async function replaceFile(name: string, content: string): Promise<void> {
+async function replacePem(name: string, content: string): Promise<void> {
   const path = await realpath(name).catch(() => name);
-  const previous = await stat(path).catch(() => undefined);
-  const file = await open(`${path}.tmp`, 'w', 0o600);
-  try {
-    await file.writeFile(content);
-    if (previous !== undefined) {
-      // Only root can assign a group that this process is not in.
-      await file.chown(-1, previous.gid).catch(() => undefined);
-      await file.chmod(previous.mode);
-    }
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await rename(`${path}.tmp`, path);
+  await replaceFile(path, content, { access: await stat(path).catch(() => undefined) });
 }
 
 async function generateKey(): Promise<string> {

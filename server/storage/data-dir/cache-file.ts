@@ -1,5 +1,6 @@
 /** A small file that a member can do without. It is replaced atomically, but not synced. */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
+import { replaceFile } from '#common/platform/replace-file.js';
 import type { Logger } from '../../lib/logger.js';
 
 export class CacheFile {
@@ -28,8 +29,8 @@ export class CacheFile {
   async #write(): Promise<void> {
     const text = this.#next ?? '';
     this.#next = undefined;
-    await writeFile(`${this.path}.tmp`, text, { mode: 0o600 })
-      .then(() => rename(`${this.path}.tmp`, this.path))
-      .catch((error: unknown) => this.logger.warn(`cannot save ${this.subject}`, { error }));
+    await replaceFile(this.path, text, { sync: false }).catch((error: unknown) =>
+      this.logger.warn(`cannot save ${this.subject}`, { error }),
+    );
   }
 }

@@ -3,8 +3,9 @@
  * engine never opens another engine's files. This module never deletes anything.
  */
 import { constants, existsSync, readFileSync } from 'node:fs';
-import { access, chmod, mkdir, open, readFile, rename, stat } from 'node:fs/promises';
+import { access, chmod, mkdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { replaceFile } from '#common/platform/replace-file.js';
 import { EngineError, type EngineName } from '../engine/engine.js';
 import { holdsWrites } from '../engine/files/engine-files.js';
 import { systemErrorCode, ifExists, syncDirectoryEntries } from '../files.js';
@@ -13,7 +14,6 @@ import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
 export const IDENTITY_FILE = 'identity.json';
 const DIRECTORY_MODE = 0o700;
-const FILE_MODE = 0o600;
 const GROUP_AND_OTHER = 0o077;
 const OTHER = 0o007;
 export const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
@@ -50,7 +50,7 @@ export async function openDataDirectory(
 /** Returns the identity file of a directory, without the checks of `openDataDirectory`. */
 export function identityFileIn(directory: string): IdentityFile {
   const path = join(directory, IDENTITY_FILE);
-  return { read: () => readSmallFile(path), write: (text) => replaceFile(path, text) };
+  return { read: () => readSmallFile(path), write: (text) => writeSmallFile(path, text) };
 }
 
 async function makeDurableDirectory(path: string): Promise<void> {
@@ -140,19 +140,11 @@ ${CORRUPTION_ADVICE}`;
   return ifExists(readFile(path, 'utf8'));
 }
 
-/** Replaces a file atomically: writes and fsyncs a temporary file, renames it, and fsyncs the directory. */
-async function replaceFile(path: string, text: string): Promise<void> {
+/** Replaces a file atomically and durably. */
+async function writeSmallFile(path: string, text: string): Promise<void> {
   const size = Buffer.byteLength(text);
   if (size > IDENTITY_BYTES_MAX)
     throw new RangeError(`${path} would have ${size} bytes, the limit is ${IDENTITY_BYTES_MAX}`);
-  const aside = `${path}.tmp`;
-  const file = await open(aside, 'w', FILE_MODE);
-  try {
-    await file.writeFile(text);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await rename(aside, path);
+  await replaceFile(path, text);
   await syncDirectoryEntries(dirname(path));
 }

@@ -4,8 +4,9 @@
  * Only the differences between the times are used. Releases before 0.7.0 omit the second line, and read absolute times.
  * If it is lost or damaged, the member keeps its history for one more retention period.
  */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { replaceFile } from '#common/platform/replace-file.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 
@@ -63,8 +64,7 @@ export class RevisionTimesFile {
 
   async #write(text: string): Promise<void> {
     try {
-      await writeFile(`${this.path}.tmp`, text, { mode: 0o600, flush: true });
-      await rename(`${this.path}.tmp`, this.path);
+      await replaceFile(this.path, text);
       this.#hasFailed = false;
     } catch (error) {
       if (!this.#hasFailed) this.logger.warn('cannot save the times of the revisions', { error });
