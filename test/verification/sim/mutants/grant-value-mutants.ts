@@ -25,7 +25,7 @@ export const GRANT_VALUE_MUTANTS: readonly Mutant[] = [
     replacements: [
       { file: 'client/recipes/locks/acquire.ts', find: 'entries !== undefined || keys.length === 0', replace: 'true' },
     ],
-    test: { file: 'test/client/recipes/locks/grant-values.test.ts', title: 'reads entries above 64 KiB itself' },
+    test: { file: 'test/client/recipes/locks/grant-values.slow.test.ts', title: 'reads entries above 64 KiB itself' },
   },
   {
     name: 'cached lock keeps its first values',

@@ -14,7 +14,7 @@ const PEER_LEVELS: Focus = {
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'reserve of lock names below level 7',
-    test: { file: 'test/server/member/owner-limits.test.ts', title: 'the limit on lock names has a reserve' },
+    test: { file: 'test/server/member/owner-limits.slow.test.ts', title: 'the limit on lock names has a reserve' },
     hazard: 'A member grants a lock that a member of an older release refuses.',
     replacements: [{ file: 'lib/owners.ts', find: 'level >= OWNER_RESERVE_LEVEL', replace: 'level >= 0' }],
   },

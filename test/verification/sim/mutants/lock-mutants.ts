@@ -164,7 +164,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     name: 'locks: lock-delay blocks the other locks of a lease',
     focus: lockDrillWith({ fault: 'own revocation', ...DELAYED_WORK }),
     test: {
-      file: 'test/client/recipes/locks/endings.test.ts',
+      file: 'test/client/recipes/locks/endings.slow.test.ts',
       title: 'frees the keys and other locks of a closed client',
     },
     hazard: 'A lock without a lock-delay stays held after its lease was revoked.',

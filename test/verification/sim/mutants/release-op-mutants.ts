@@ -82,7 +82,7 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'release op in doubt is not repeated',
-    test: { file: 'test/client/recipes/locks/release-op.test.ts', title: 'gives up the lock after a timeout' },
+    test: { file: 'test/client/recipes/locks/release-op.slow.test.ts', title: 'gives up the lock after a timeout' },
     hazard: 'If the transaction was not applied, the shared lease keeps the lock forever.',
     replacements: [
       {

@@ -151,7 +151,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'release of a lost grant reports success',
-    test: { file: 'test/client/recipes/locks/endings.test.ts', title: 'resolves its release with false' },
+    test: { file: 'test/client/recipes/locks/endings.slow.test.ts', title: 'resolves its release with false' },
     hazard: 'The caller does not learn that the grant was lost earlier and that another client may have held the lock.',
     replacements: [{ file: GRANT, find: 'return wasHeld;', replace: 'return true;' }],
   },
@@ -237,7 +237,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'overrunning callback forgotten',
-    test: { file: 'test/client/recipes/locks/endings.test.ts', title: 'blocks the next lead call' },
+    test: { file: 'test/client/recipes/locks/endings.slow.test.ts', title: 'blocks the next lead call' },
     focus: NARROW.STUBBORN_HOLDERS,
     hazard: 'The candidate leads again while the callback of a lost term is still running.',
     replacements: [

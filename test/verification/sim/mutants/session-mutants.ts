@@ -216,7 +216,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session read does not wait',
-    test: { file: 'test/server/node/sessions.test.ts', title: 'a read with session consistency waits' },
+    test: { file: 'test/server/node/sessions.slow.test.ts', title: 'a read with session consistency waits' },
     hazard: 'A member serves a session read from a state older than the client has already seen.',
     replacements: [
       {
@@ -228,7 +228,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session read omits the seen revision',
-    test: { file: 'test/client/calls/session/session-caller.test.ts', title: 'sends the highest seen revision' },
+    test: { file: 'test/client/calls/session/session-caller.slow.test.ts', title: 'sends the highest seen revision' },
     hazard: 'The SDK does not send the minimum revision, so a lagging member serves a stale read.',
     replacements: [
       {

@@ -317,7 +317,7 @@ const historyMutants: readonly Mutant[] = [
   {
     name: 'history read without a pin',
     test: {
-      file: 'test/server/member/watch/watch-feeder.test.ts',
+      file: 'test/server/member/watch/watch-feeder.slow.test.ts',
       title: 'does not remove revisions that a watcher',
     },
     hazard: 'A compaction removes revisions while they are being read.',
@@ -431,7 +431,7 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'history read across a snapshot install',
-    test: { file: 'test/server/member/watch/watch-feeder.test.ts', title: 'cancels a watcher whose pending' },
+    test: { file: 'test/server/member/watch/watch-feeder.slow.test.ts', title: 'cancels a watcher whose pending' },
     hazard: 'A history slice that was read while a snapshot replaced the state is used although it may be incomplete.',
     replacements: [
       {
