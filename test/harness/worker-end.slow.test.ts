@@ -20,3 +20,7 @@ it('a test worker removes its temporary files on SIGTERM', async () => {
   await ended;
   expect(existsSync(folder)).toBe(false);
 });
+
+it('the setup of each test file installs that handler', () => {
+  expect(process.listeners('SIGTERM').map(({ name }) => name)).toContain('endWorker');
+});
