@@ -1,8 +1,7 @@
 /** Computes the first state of a cluster that `--force-new-cluster` creates. */
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import { checkLevel } from '../node/apply/applier.js';
-import { decodeCommand } from '../node/codec/command-codec.js';
-import { commandsIn } from '../node/codec/entry-batch.js';
+import { decodeCommands } from '../node/codec/entry-batch.js';
 import type { Entry } from '../raft/types.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
@@ -15,7 +14,7 @@ import { bumpedCounter, counterWrites, NUMBER_MAX } from '../storage/counter-bum
  */
 export function forcedWrites(machine: StateMachine, entries: readonly Entry[], nowMs: number): readonly StateWrite[] {
   const writes = entries.flatMap(({ data, term, index }) =>
-    (data.length === 0 ? [] : commandsIn(data)).map(decodeCommand).flatMap(({ command, stamp, caller }) => {
+    decodeCommands(data).flatMap(({ command, stamp, caller }) => {
       if (command.kind === 'raiseLevel') checkLevel(command.level, FEATURE_LEVEL);
       return machine.apply(command, term, index, stamp, caller).writes;
     }),

@@ -8,9 +8,9 @@ import type { Entry, LogIndex } from '../../raft/types.js';
 import type { Event } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { AppliedPoint, LoadedMember } from '../../storage/member-store.js';
-import { decodeCommand, type ProposalId } from '../codec/command-codec.js';
+import type { ProposalId } from '../codec/command-codec.js';
 import type { LoggedCommand } from '../codec/logged-command.js';
-import { commandsIn } from '../codec/entry-batch.js';
+import { decodeCommands } from '../codec/entry-batch.js';
 import type { Leases } from '../lease/leases.js';
 import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../node-deps.js';
@@ -140,7 +140,7 @@ export class Applier {
     const waiting = this.#waiting;
     this.#waiting = undefined;
     if (waiting?.index === index) return waiting.commands;
-    return data.length === 0 ? [] : commandsIn(data).map(decodeCommand);
+    return decodeCommands(data);
   }
 
   /**

@@ -8,6 +8,8 @@ import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.js';
 import type { Command } from '../../state/model/command.js';
 import { reserveUseOf } from '../../state/reserve.js';
 import { LIMITS } from '../limits.js';
+import { decodeCommand } from './command-codec.js';
+import type { LoggedCommand } from './logged-command.js';
 
 /** The first byte of an entry with several commands (LogBatch). A single LogCommand starts with another tag. */
 const COMMAND_TAG = 0x0a;
@@ -68,6 +70,11 @@ export function encodeBatch(commands: readonly Uint8Array[]): Uint8Array {
   writer.begin(size);
   for (const command of commands) writer.bytesField(COMMAND_TAG, command);
   return writer.take();
+}
+
+/** Decodes the commands of an entry. A leader's first entry has none. */
+export function decodeCommands(data: Uint8Array): readonly LoggedCommand[] {
+  return data.length === 0 ? [] : commandsIn(data).map(decodeCommand);
 }
 
 /** Returns an entry's encoded commands as views into `data`. An entry that is not a batch holds a single command. */
