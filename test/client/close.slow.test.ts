@@ -130,6 +130,7 @@ const grant: Rows<Grant> = {
   start: null,
   whenHeld: nothing,
   finish: nothing,
+  releaseThrough: null,
   assertHeld: nothing,
   entry: nothing,
   release: async (client) => {

@@ -92,7 +92,8 @@ describe('a call with waitForRelease: false', () => {
     [{ releaseOnDisconnect: true }, 1_000],
   ])('rejects if the lease is no proof: %j, disconnected for %i ms', async (options, ms) => {
     const { waitAfter, isolate, sleep } = await start();
-    await expect(waitAfter(() => (isolate(), sleep(ms)), options)).rejects.toMatchObject({ code: 'GRANT_LOST' });
+    const result = await waitAfter(() => (isolate(), sleep(ms)), options).catch((error: unknown) => error);
+    expect(result).toMatchObject({ code: 'GRANT_LOST' });
   });
 
   it('keeps the proof of a busy lease with releaseOnDisconnect fresh', async () => {
