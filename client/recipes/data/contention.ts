@@ -57,7 +57,7 @@ export class Contention {
     if (!this.#isLosing || !isBusy || queueMs <= leftMs) return 0;
     const halfMs = Math.floor(Math.min(BACKOFF_CAP_MS, leftMs) / 2);
     this.#resumeAt ??= now + halfMs + random.below(halfMs + 1);
-    const pauseMs = Math.max(0, this.#resumeAt - now);
+    const pauseMs = Math.max(0, Math.floor(this.#resumeAt - now));
     return pauseMs < leftMs ? pauseMs : 0;
   }
 }

@@ -97,7 +97,10 @@ export class Turns {
       await new Promise<void>((start, reject) => {
         kv.inTurn(key, () => (start(), passed), this.#left()).catch(reject);
       });
-      if (!waiting.has(this)) return void pass();
+      if (!waiting.has(this)) {
+        pass();
+        return undefined;
+      }
       const now = clock.now();
       const { timeout = Infinity, signal } = this.#left();
       const pauseMs = isNested ? 0 : contention.pauseMs(now, timeout, random);
