@@ -35,7 +35,7 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - `<!-- docs: databases -->`: needs PostgreSQL, MariaDB or Redis
  * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.gate.long.test.ts
  * - `<!-- docs: orms -->`: needs an ORM, and runs in fence/orms
- * - `<!-- docs: shutdown -->`: runs until SIGTERM, in shutdown-guide.long.test.ts
+ * - `<!-- docs: ledger -->`: is code of examples/ledger, and runs in ledger-example.long.test.ts
  * - `<!-- docs: shows -->`: is not run
  */
 export async function runnableBlocks(

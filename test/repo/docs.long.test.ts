@@ -8,6 +8,7 @@
  *   docs: runs       Every line must succeed, in one shell. A block that uses etcdctl runs once for each etcdctl release.
  *   docs: kubernetes Runs in `npm run test:kubernetes`, under the name that follows.
  *   docs: languages  Runs in other-languages.long.test.ts, under the name that follows.
+ *   docs: ledger     Runs in ledger-example.long.test.ts.
  *   docs: mentions   Is not run, for example because it needs Docker or would start this test again.
  *
  * Before its first `serves` block, a page runs against the local cluster of docs/operations/bootstrap.md.
@@ -130,7 +131,7 @@ function etcdctlPaths(): readonly string[] {
 it('every shell code block in the documentation has a marker that specifies whether and how the tests run it', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
     blocks
-      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'languages', 'mentions'].includes(kind))
+      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'languages', 'ledger', 'mentions'].includes(kind))
       .map(({ script }) => ({ path, script })),
   );
   expect(unmarked).toEqual([]);

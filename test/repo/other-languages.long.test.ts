@@ -18,6 +18,7 @@ import { pack, packClient, unpackPackage } from '../harness/package.js';
 import { needsInstalled } from '../harness/requirements.js';
 
 const run = promisify(execFile);
+const workerSource = await readFile(resolve(import.meta.dirname, '../../examples/worker.py'), 'utf8');
 const page = await readFile(resolve(import.meta.dirname, '../../docs/guides/other-languages.md'), 'utf8');
 const scripts = new Map(
   Array.from(page.matchAll(/<!-- docs: languages (\w+) -->\n```sh\n(.*?)```/gs), ([, name, script]) => [name, script]),
@@ -59,7 +60,7 @@ describe.runIf(hasTools && requireDatabase('postgres'))('the guide to other lang
     await mkdir(join(project, 'bin'));
     await symlink(PYTHON, join(project, 'bin/python3'));
     await symlink('../node_modules/quorate/dist/ctl/quoratectl.cjs', join(project, 'bin/quoratectl'));
-    await writeFile(join(project, 'worker.py'), withPorts(/```python\n(.*?)```/s.exec(page)?.[1]));
+    await writeFile(join(project, 'worker.py'), withPorts(workerSource));
     client = await connect(cluster().endpoints, { timeout: 60_000 });
     pool = openPool(postgres());
     await pool.query(await readFile(join(project, 'node_modules/quorate/dist/fence.sql'), 'utf8'));

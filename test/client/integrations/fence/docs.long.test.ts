@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
-import { createConnection } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../../client/index.js';
 import { requirePeer, useMembers } from '../../../harness/etcd.js';
@@ -18,19 +17,16 @@ const root = resolve(import.meta.dirname, '../../../..');
 const blocks = await runnableBlocks('databases');
 const baseNameOf = (name: string): string => name.replaceAll(/\W/g, '-');
 
-describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb', 'redis'))(
+describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'redis'))(
   'the fencing examples in the docs',
   () => {
     const cluster = useMembers('quorate', 1);
     const postgres = useDatabase('postgres');
-    const mariadb = useDatabase('mariadb');
+
     const redis = useDatabase('redis');
     let folder = '';
 
     beforeAll(async () => {
-      const connection = await createConnection({ host: '127.0.0.1', port: mariadb(), user: 'root' });
-      await connection.query('CREATE DATABASE shop');
-      await connection.end();
       folder = await mkdtemp(join(tmpdir(), 'quorate-examples-'));
       await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
       await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
@@ -40,7 +36,7 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
           .replaceAll(/'quorate(\/fence)?'/g, "'@quorate/client$1'")
           .replaceAll('127.0.0.1:2379', cluster().endpoints[0] ?? '')
           .replaceAll('127.0.0.1:5432', `127.0.0.1:${postgres()}`)
-          .replaceAll('127.0.0.1:3306', `127.0.0.1:${mariadb()}`)
+
           .replaceAll('127.0.0.1:6379', `127.0.0.1:${redis()}`);
         await writeFile(join(folder, `${baseNameOf(name)}.mts`), text);
         const compiled = await transform(text, { loader: 'ts', target: 'node20' });
@@ -49,7 +45,7 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
     });
     afterAll(() => rm(folder, { recursive: true, force: true }));
 
-    it('cover PostgreSQL, MySQL, Redis and HTTP', () => {
+    it('cover PostgreSQL, Redis and HTTP', () => {
       expect(blocks.length).toBeGreaterThanOrEqual(4);
     });
 
@@ -84,15 +80,6 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
       const args = [`${baseNameOf(name)}.mjs`];
       const { stderr } = await run(process.execPath, args, { cwd: folder, timeout: 120_000 });
       expect(stderr).toBe('');
-    });
-
-    it('deposit once if the deposit is repeated', async () => {
-      const pool = openPool(postgres());
-      onTestFinished(() => pool.end());
-      const name = blocks.find(({ code }) => code.includes('payment-17'))?.name ?? '';
-      for (const _ of [1, 2])
-        await run(process.execPath, [`${baseNameOf(name)}.mjs`], { cwd: folder, timeout: 120_000 });
-      expect((await pool.query('SELECT balance FROM wallets')).rows).toEqual([{ balance: 110 }]);
     });
 
     it('resume a feed after PostgreSQL has terminated its connection', async () => {
