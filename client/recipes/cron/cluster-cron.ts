@@ -38,7 +38,7 @@ type ClaimConditions = Pick<ClaimArgs, 'conditions' | 'after'>;
 
 const UNCLAIMED: ClaimConditions = { conditions: [], after: undefined };
 
-/** Identifies the cron run that the calling code belongs to, so that `close` can detect a call from inside a job. */
+/** Identifies the cron run that the calling code belongs to, for a call of `close` or a logged error. */
 const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
 
 const TWO_TASKS = 'two tasks claim the same slot: give each its own name and its own clusterCron';
@@ -107,7 +107,7 @@ export class ClusterCron implements AsyncDisposable {
       warn: (message, ...more) => logger.warn(message, ...more),
       error: (message: unknown, ...more) => {
         // `node-cron` logs a job's error as a single argument. Skip it: it is logged later with the scheduled time.
-        if (more.length > 0 || !this.#jobs.hasThrown(message)) logError(message, ...more);
+        if (more.length > 0 || !this.#jobs.hasThrown(message, this.#currentSlot())) logError(message, ...more);
       },
     };
   }
@@ -144,8 +144,13 @@ export class ClusterCron implements AsyncDisposable {
   }
 
   #isInsideJob(): boolean {
+    const slot = this.#currentSlot();
+    return slot !== undefined && this.#jobs.isRunning(slot);
+  }
+
+  #currentSlot(): number | undefined {
     const context = jobContext.getStore();
-    return context?.of === this && this.#jobs.isRunning(context.slot);
+    return context?.of === this ? context.slot : undefined;
   }
 
   async #shouldRun(slot: number, leaseMs: number): Promise<boolean> {

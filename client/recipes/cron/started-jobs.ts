@@ -50,11 +50,14 @@ export class StartedJobs {
 
   /**
    * Returns whether a logged error is attributed to a running job. It may instead come from a task's event listener.
+   * `slot` identifies the job in whose async context the error was logged, if that is known.
    */
-  hasThrown(error: unknown): boolean {
+  hasThrown(error: unknown, slot?: number): boolean {
     const all = [...this.#bySlot.values()];
     if (all.some((started) => findFailure(started)?.error === error)) return true;
-    const unknown = all.find(({ execution, thrown }) => execution === undefined && thrown === undefined);
+    const current = slot === undefined ? undefined : this.#bySlot.get(slot);
+    const candidates = current === undefined ? all : [current];
+    const unknown = candidates.find(({ execution, thrown }) => execution === undefined && thrown === undefined);
     if (unknown !== undefined) unknown.thrown = { error };
     return unknown !== undefined;
   }

@@ -52,6 +52,24 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
     await server.stop();
   });
 
+  it.each([{ jobTimeout: 1_000 }, { overlap: 'allow' }] as const)(
+    'records the error of a job without runOf while an earlier run hangs (%j)',
+    async (options) => {
+      const [client, { name, tasks }] = [await newClient(), newJob()];
+      const slots: number[] = [];
+      const job = async ({ date }: imported.TaskContext): Promise<void> => {
+        if (slots.push(date.getTime()) === 1) await createDeferred().promise;
+        throw new Error('no database');
+      };
+      const cluster = await clusterCron(client, { name, timezone: 'UTC', ...options });
+      tasks.push(imported.schedule('* * * * * *', job, cluster));
+      const second = async () =>
+        (await client.schedules.history(name)).find(({ scheduledAt }) => scheduledAt.getTime() === slots[1]);
+      await until(async () => ((await second())?.state ?? 'running') !== 'running');
+      expect(await second()).toMatchObject({ state: 'failed', error: 'Error: no database' });
+    },
+  );
+
   describe('with several instances of one task', () => {
     it.each([
       ['import', imported],
