@@ -76,6 +76,10 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
       get(this: Config<unknown>): Revision {
         return this.#current?.modRevision ?? revision(0);
       },
+      // A program for 0.7.0 may add its own property of this name.
+      set(this: object, value: unknown) {
+        Object.defineProperty(this, 'modRevision', { value, writable: true, enumerable: true, configurable: true });
+      },
     });
   }
 

@@ -195,6 +195,9 @@ export async function transact<Result>(
       }
       await turns.awaitRetry(attempts, conflict);
     }
+  } catch (error) {
+    if (isQuorateError(error, 'DEADLINE_EXCEEDED')) turns.recordTimeout();
+    throw error;
   } finally {
     turns.leave();
   }

@@ -7,6 +7,8 @@ import { type Conflict, Contention } from './contention.js';
 
 /** A turn covers retries for this long, so that the client's other transactions share the first backoffs. */
 const RETRIES_IN_TURN_MS = 100;
+/** A shared backoff can cost commits, so a client uses it only for this long after a contended transaction has timed out. */
+const OVERLOAD_MS = 60_000;
 
 interface ContendedKey {
   readonly key: Buffer;
@@ -24,6 +26,7 @@ interface Turn {
 
 /** The contended keys of each client, by their bytes as latin1 text. */
 const keysByClient = new WeakMap<object, Map<string, ContendedKey>>();
+const overloadedUntil = new WeakMap<object, number>();
 
 export class Turns {
   readonly #deps: RecipeDeps;
@@ -48,6 +51,10 @@ export class Turns {
 
   recordCommit(): void {
     this.#contended?.contention.recordCommit();
+  }
+
+  recordTimeout(): void {
+    if (this.#contended !== undefined) overloadedUntil.set(this.#deps.kv, this.#deps.clock.now() + OVERLOAD_MS);
   }
 
   /** Waits until the next attempt may start. Throws DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING. */
@@ -103,7 +110,8 @@ export class Turns {
       }
       const now = clock.now();
       const { timeout = Infinity, signal } = this.#left();
-      const pauseMs = isNested ? 0 : contention.pauseMs(now, timeout, random);
+      const mayPause = !isNested && now < (overloadedUntil.get(kv) ?? -Infinity);
+      const pauseMs = mayPause ? contention.pauseMs(now, timeout, random) : 0;
       if (pauseMs === 0) {
         waiting.delete(this);
         void passed.then(() => contention.recordTurn(clock.now() - now));

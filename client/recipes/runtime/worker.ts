@@ -9,7 +9,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import type { Revision } from '../../core/ids.js';
-import { grantOptionsOf, type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
+import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
 import { invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
@@ -230,7 +230,7 @@ export async function runWorker(
 
 async function runPeriods(
   deps: WorkDeps,
-  { name, takesOverKeys }: WorkerSpec,
+  { name, takesOverKeys, releaseOnDisconnect, outageGrace }: WorkerSpec,
   terms: LeaseTerms,
   task: WorkerTask,
   work: (worker: Worker) => Promise<unknown>,
@@ -244,7 +244,13 @@ async function runPeriods(
     for (let losses = 1; !signal.aborted; losses += 1) {
       try {
         lease = await sendUntilDone(deps, name, signal, () =>
-          leases.grant({ ...grantOptionsOf(terms), timeout: Math.min(innerTimeoutMs(deps), terms.ttl), signal }),
+          leases.grant({
+            ttl: terms.ttl,
+            releaseOnDisconnect,
+            outageGrace,
+            timeout: Math.min(innerTimeoutMs(deps), terms.ttl),
+            signal,
+          }),
         );
         await runPeriod(new Worker(deps, lease, name, task), work);
       } catch (error) {

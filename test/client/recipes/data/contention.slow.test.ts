@@ -21,20 +21,22 @@ async function increment(client: Client, calls: number, work?: () => unknown, ti
 }
 
 /** Starts a client whose requests take longer than those of another writer. A busy cluster is slow at first. */
-async function startBesideWriter({ isBusy = true } = {}) {
+async function startBesideWriter({ isBusy = true, hasTimedOut = true } = {}) {
   const { cluster, other, sleep } = await startWithClients();
   const link = new Bottleneck(cluster, 1_000_000);
   const client = await link.connect('far', { namespace: 'app/' });
+  if (hasTimedOut) await cluster.advanceUntil(increment(client, 1, () => other.kv.put('k', '0'), 500));
   link.latencyMs = isBusy ? 100 : 5;
   void sleep(150).then(() => (link.latencyMs = 5));
   return { cluster, client, sleep, overwrite: () => other.kv.put('k', '0') };
 }
 
-it('the transactions of 50 clients leave a busy cluster time for commits', async () => {
+it('the transactions of 50 clients leave a busy cluster time for commits after their first timeouts', async () => {
   const { cluster, other } = await startWithClients();
   const link = new Bottleneck(cluster, 1_500);
   const clients: Client[] = [];
   for (let index = 0; index < 50; index += 1) clients.push(await link.connect(`c${index}`, { namespace: 'app/' }));
+  await cluster.advanceUntil(Promise.all(clients.map((client) => increment(client, 20))));
   let attempts = 0;
   const running = clients.map((client) => increment(client, 20, () => (attempts += 1)));
   const commits = (await cluster.advanceUntil(Promise.all(running))).reduce((sum, count) => sum + count);
@@ -58,10 +60,11 @@ it('a shared backoff saves attempts, and does not delay kv.update', async () => 
 });
 
 it.each([
+  { when: 'before any has timed out', hasTimedOut: false, timeout: 5_000 },
   { when: 'on an idle cluster', isBusy: false, timeout: 5_000 },
   { when: 'while there is enough time', isBusy: true, timeout: 120_000 },
-])('transactions share no backoff $when', async ({ isBusy, timeout }) => {
-  const { cluster, client, overwrite } = await startBesideWriter({ isBusy });
+])('transactions share no backoff $when', async ({ timeout, ...setup }) => {
+  const { cluster, client, overwrite } = await startBesideWriter(setup);
   let attempts = 0;
   const running = increment(client, 20, () => (attempts += 1) < 55 && overwrite(), timeout);
   expect(await cluster.advanceUntil(running, { timeLimit: 4_000 })).toBe(20);

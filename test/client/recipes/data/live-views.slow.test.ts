@@ -121,6 +121,7 @@ describe('client.config (a live, validated value of one key)', () => {
     const seen: unknown[] = [];
     config.onChange(() => seen.push(config.modRevision));
     const swap = await client.kv.compareAndSwap('c', { modRevision: config.modRevision ?? config.revision }, '2');
+    expect(Object.assign(Object.create(config), { modRevision: 7 }).modRevision).toBe(7);
     await other.kv.delete('c');
     await cluster.advance(100);
     expect([swap.ok, seen]).toEqual([true, [swap.revision, 0]]);
