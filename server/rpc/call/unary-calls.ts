@@ -71,8 +71,6 @@ export type UnaryHandler<Request, Response> = (request: Request, context: CallCo
 export interface MethodTraits<Request> {
   /** The fields of the request that hold nested messages, for the well-formedness check. Default: none. */
   readonly shape?: MessageShape;
-  /** A hand-written fast decoder for the common encoding. If it returns undefined, the generated decoder is used. */
-  readonly read?: (message: Buffer) => Request | undefined;
   /** Returns whether a learner may serve this request. Default: never, as in etcd. */
   readonly isForLearners?: (request: Request) => boolean;
   /** True if the call can wait indefinitely. Such calls must leave heap for the requests that end their wait. */
@@ -164,7 +162,7 @@ export class UnaryCalls {
         if (served.rule === 'change') user = auth.nameOf(caller);
         await this.#authorize(caller, served.rule);
       }
-      const request = traits.read?.(call.request) ?? decodeMessage(method.requestType, call.request, traits.shape);
+      const request = decodeMessage(method.requestType, call.request, traits.shape);
       if (traits.canWait === true) unshareBytes(call, request as Record<string, unknown>);
       if (member.isLearner && traits.isForLearners?.(request) !== true) throw new QuorateError('NOT_ON_LEARNER');
       if (call.requiresLeader && !member.expectsLeader) throw new QuorateError('NO_LEADER');

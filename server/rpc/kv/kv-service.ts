@@ -2,7 +2,6 @@
 import {
   DeleteRangeResponse,
   KVDefinition,
-  type PutRequest,
   type RangeRequest,
   RangeResponse,
   type TxnRequest,
@@ -22,7 +21,6 @@ import {
   needsSlices,
   needsSlicesOfWrite,
 } from './large-response.js';
-import { readPut } from './put-reader.js';
 import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
 import { encodeMessage } from '../framing/codec.js';
 
@@ -47,12 +45,11 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   };
   calls.serve(KVDefinition, range, serveRange, { isForLearners: ({ serializable }) => serializable });
 
-  const servePut = async (request: PutRequest, context: CallContext) => {
+  calls.serve(KVDefinition, put, async (request, context) => {
     const command = putFrom(request);
     assertFits(context, limits);
     return putToWire(await member.put(command, context.options));
-  };
-  calls.serve(KVDefinition, put, servePut, { read: readPut });
+  });
 
   calls.serve(KVDefinition, deleteRange, async (request, context) => {
     const command = deleteRangeFrom(request);

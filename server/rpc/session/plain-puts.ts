@@ -5,7 +5,6 @@
  */
 import { WireReader } from '../../lib/wire-reader.js';
 import type { PutCommand } from '../../state/model/command.js';
-import { putTag } from '../kv/put-reader.js';
 
 /** A put Request of session.proto, decoded directly to the state machine's PutCommand. It is not validated yet. */
 export interface PlainPut {
@@ -25,6 +24,7 @@ export interface PlainPuts {
 const frameTag = { requests: 0x12 } as const;
 const requestsTag = { request: 0x0a, settled: 0x10 } as const;
 const requestTag = { number: 0x08, sequence: 0x10, timeoutMs: 0x18, put: 0x2a } as const;
+const putTag = { key: 0x0a, value: 0x12, prevKv: 0x20, ignoreValue: 0x28, ignoreLease: 0x30 } as const;
 /** The two bytes of the tag of the `traceparent` field. */
 const traceparentTag = [0xa2, 0x01] as const;
 const TRACEPARENT = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/;

@@ -165,25 +165,13 @@ export function alarmSubkey(member: NodeId, type: number): Buffer {
 export const REPLY_SLOTS = 1024;
 
 const REPLY_SUBKEY_BYTES = 13;
-export const REPLY_KEY_BYTES = GENERATION_END + REPLY_SUBKEY_BYTES;
-
-/** Writes the full database key of the reply that is cached for one write of a client session. */
-export function writeReplyKey(to: WireWriter, generation: number, session: number, sequence: number): void {
-  to.byte(STATE_PREFIX);
-  to.uint32BE(generation);
-  writeReplySubkey(to, session, sequence);
-}
 
 export function replySubkey(session: number, sequence: number): Buffer {
   writer.begin(REPLY_SUBKEY_BYTES);
-  writeReplySubkey(writer, session, sequence);
+  writer.byte(stateTable.reply);
+  writer.uint64BE(session);
+  writer.uint32BE(sequence % REPLY_SLOTS);
   return writer.take();
-}
-
-function writeReplySubkey(to: WireWriter, session: number, sequence: number): void {
-  to.byte(stateTable.reply);
-  to.uint64BE(session);
-  to.uint32BE(sequence % REPLY_SLOTS);
 }
 
 const REVISION_SUBKEY_BYTES = 13;

@@ -1,7 +1,7 @@
 /** Builds the engine operation that puts or deletes one record, with its key, payload and checksum. */
 import { WireWriter } from '../../lib/wire-writer.js';
 import type { Entry, HardState, LogIndex } from '../../raft/types.js';
-import type { PutRevision, SessionReply, StateWrite } from '../../state/model/result.js';
+import type { PutRevision, StateWrite } from '../../state/model/result.js';
 import type { ActiveGeneration } from './codec.js';
 import * as codec from './codec.js';
 import type { EngineOp } from '../engine/engine.js';
@@ -12,7 +12,6 @@ import { encodeAlarm, subkeyOfAlarm } from './alarm-records.js';
 import { encodeAuthSettings, encodeRole, encodeUser } from './auth-codec.js';
 import { encodeGrant, encodeGrantClock } from './grant-codec.js';
 import * as keys from './keys.js';
-import { isPlain, PLAIN_REPLY_BYTES_MAX, writePlainReply } from './plain-reply.js';
 import { CRC_BYTES, frameRecord, sealRecord } from './record.js';
 import { revisionSizeMax, writeRevision } from './revision-codec.js';
 import { encodeReply, encodeSession, encodeSessionClock } from './session-codec.js';
@@ -61,7 +60,11 @@ export function stateOp(generation: number, write: StateWrite): EngineOp {
     case 'deleteSession':
       return { type: 'del', key: keys.stateKey(generation, keys.sessionSubkey(write.id)) };
     case 'putReply':
-      return replyOp(generation, write.reply);
+      return statePut(
+        generation,
+        keys.replySubkey(write.reply.session, write.reply.sequence),
+        encodeReply(write.reply),
+      );
     case 'deleteReply':
       return { type: 'del', key: keys.stateKey(generation, keys.replySubkey(write.session, write.sequence)) };
     case 'grantClock':
@@ -102,17 +105,6 @@ function revisionOp(generation: number, write: PutRevision): EngineOp {
   const key = writer.take();
   writer.uint32BE(0);
   writeRevision(writer, write);
-  return { type: 'put', key, value: sealRecord(keys.stateSubkey(key), writer.take()) };
-}
-
-function replyOp(generation: number, reply: SessionReply): EngineOp {
-  const { session, sequence } = reply;
-  if (!isPlain(reply)) return statePut(generation, keys.replySubkey(session, sequence), encodeReply(reply));
-  writer.begin(keys.REPLY_KEY_BYTES + CRC_BYTES + PLAIN_REPLY_BYTES_MAX);
-  keys.writeReplyKey(writer, generation, session, sequence);
-  const key = writer.take();
-  writer.uint32BE(0);
-  writePlainReply(writer, reply);
   return { type: 'put', key, value: sealRecord(keys.stateSubkey(key), writer.take()) };
 }
 

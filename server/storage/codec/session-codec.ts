@@ -47,6 +47,11 @@ export function decodeSession(payload: Buffer): SessionInfo {
   };
 }
 
+/** Returns whether the reply is for a successful put that returns no previous value. */
+export function isPlain({ outcome }: SessionReply): boolean {
+  return outcome.ok && outcome.result.kind === 'put' && outcome.result.prevKv === undefined;
+}
+
 export function encodeReply(reply: SessionReply): Uint8Array {
   const message: wire.StoredReply = {
     session: BigInt(reply.session),

@@ -1,8 +1,8 @@
 /** Converts a batch of state writes to engine operations, and computes what each write adds to the state hash. */
 import type { SessionReply, StateWrite } from '../../state/model/result.js';
 import type { EngineOp } from '../engine/engine.js';
-import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
+import { isPlain } from './session-codec.js';
 import { hashRecord, hashWrite } from './write-hash.js';
 
 /** In a batch with this many operations, further tombstones are packed. */

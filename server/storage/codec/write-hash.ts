@@ -7,8 +7,8 @@ import { crc32 } from 'node:zlib';
 import type { MemberRecord, SessionReply, StateWrite } from '../../state/model/result.js';
 import type { EngineOp } from '../engine/engine.js';
 import { stateSubkey } from './keys.js';
-import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
+import { isPlain } from './session-codec.js';
 
 /** Seeds that distinguish the kinds of write in the state hash. */
 const RECORD = 1;

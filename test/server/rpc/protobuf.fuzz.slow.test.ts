@@ -1,5 +1,5 @@
 /** Fuzzes the hand-written protobuf readers of the server and the client, and compares their results with the generated code's. */
-import { DeleteRangeResponse, PutRequest, PutResponse, RangeResponse, TxnResponse } from '@quorate/proto/etcd/kv.js';
+import { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } from '@quorate/proto/etcd/kv.js';
 import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
 import { WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { LogCommand } from '@quorate/proto/quorate/internal/command.js';
@@ -16,7 +16,6 @@ import { eachReply, FAILURE_FIELD, readFailure, serverFrame } from '../../../cli
 import { readTxn } from '../../../client/wire/txn-wire.js';
 import { readWatchResponse } from '../../../client/wire/watch-wire.js';
 import { readPut as readLoggedPut } from '../../../server/node/codec/put-codec.js';
-import { readPut } from '../../../server/rpc/kv/put-reader.js';
 import { decodeRenewal } from '../../../server/rpc/lease/renewal-codec.js';
 import { readAppendFrame } from '../../../server/rpc/peer/append-frame.js';
 import { readPlainPuts } from '../../../server/rpc/session/plain-puts.js';
@@ -57,9 +56,6 @@ describe("the server's fast protobuf decoders match the generated code or fall b
       if (result !== undefined) expect(normalized(result)).toEqual(normalized(generated(input)));
     });
   }
-
-  test('for fuzzed put requests', () =>
-    compare(encoded(PutRequest, { ...put, lease: -5n }), readPut, (input) => decodeMessage(PutRequest, input)));
 
   test('for fuzzed lease renewals', () => {
     const read = (input: Buffer): bigint | undefined => {

@@ -1,11 +1,9 @@
 /** Tests that session records round-trip, so that a retried write gets the same reply after a restart. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { WireWriter } from '../../../../server/lib/wire-writer.js';
 import type { ErrorCode } from '../../../../server/lib/quorate-error.js';
 import type { SessionResult, KeyValue, SessionReply, TxnOpResult } from '../../../../server/state/model/result.js';
 import { WINDOW_REPLIES } from '../../../../server/state/session/session-limits.js';
-import { isPlain, PLAIN_REPLY_BYTES_MAX, writePlainReply } from '../../../../server/storage/codec/plain-reply.js';
 import { REPLY_SLOTS } from '../../../../server/storage/codec/keys.js';
 import * as codec from '../../../../server/storage/codec/session-codec.js';
 import { range } from '../../node/arbitraries.js';
@@ -101,30 +99,18 @@ test('a session can store as many cached replies on disk as in memory', () => {
   expect(REPLY_SLOTS).toBe(WINDOW_REPLIES);
 });
 
-test('the hand-written encoder of put replies matches the generated protobuf codec', () => {
-  const outcome = fc.constant({ ok: true, result: { kind: 'put', prevKv: undefined } } as const);
-  const plain = fc.record({
-    session: number,
-    sequence: number,
-    settled: number,
-    contactMs: number,
-    revision: number,
-    outcome,
-  });
-  const writer = new WireWriter();
-  fc.assert(
-    fc.property(plain, (stored) => {
-      for (const reply of [stored, { ...stored, before: 1 }, { ...stored, before: 1_023 }]) {
-        writer.begin(PLAIN_REPLY_BYTES_MAX);
-        writePlainReply(writer, reply);
-        expect(writer.take()).toEqual(Buffer.from(codec.encodeReply(reply)));
-        expect(codec.decodeReply(Buffer.from(codec.encodeReply(reply)))).toEqual(reply);
-      }
-    }),
-  );
+test('the record of consecutive put replies keeps its released encoding', () => {
+  const outcome = { ok: true, result: { kind: 'put', prevKv: undefined } } as const;
+  const stored = { session: 1, sequence: 300, settled: 2, contactMs: 3, revision: 400, outcome, before: 5 };
+  const bytes = Buffer.from('080110ac02180220032890033a0212007805', 'hex');
+  expect(Buffer.from(codec.encodeReply(stored))).toEqual(bytes);
+  expect(codec.decodeReply(bytes)).toEqual(stored);
+});
+
+test('isPlain accepts only a successful put without a previous value', () => {
   fc.assert(
     fc.property(reply, (stored) => {
-      expect(isPlain(stored)).toBe(
+      expect(codec.isPlain(stored)).toBe(
         stored.outcome.ok && stored.outcome.result.kind === 'put' && !stored.outcome.result.prevKv,
       );
     }),
