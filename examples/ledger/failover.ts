@@ -29,7 +29,9 @@ async function scenario(cluster: TestCluster) {
   const { rows } = await pool.query(`SELECT balance,
     (SELECT count(*)::int FROM deposits WHERE state = 'settled') AS settled,
     (SELECT count(*)::int FROM reports) AS reports FROM accounts`);
-  assert.deepEqual(rows, [{ balance: 40, settled: 4, reports: 1 }]);
+  const { schedules } = await cluster.connect('check');
+  const due = await schedules.history('report'); // empty if faults have delayed the first registration past 03:00
+  assert.deepEqual(rows, [{ balance: 40, settled: 4, reports: due.length }]);
 }
 
 await database.query('DROP SCHEMA IF EXISTS ledger_test CASCADE; CREATE SCHEMA ledger_test');
