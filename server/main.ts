@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** Connects `run`, `dev`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
-import { exitAfterSignal, exitProcess } from '#common/platform/exit.js';
+import { exitProcess } from '#common/platform/exit.js';
 import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.js';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { limitYoungGeneration } from './host/young-generation.js';
@@ -14,8 +14,6 @@ import { deprioritizeCompaction, prioritizeMainThread } from './host/thread-prio
 
 // A write error on a closed or full stderr, such as for a Node.js warning, must not crash the member.
 process.stderr.on('error', () => undefined);
-
-let stopSignal: string | undefined;
 
 const host: HostProcess = {
   args: process.argv.slice(2),
@@ -31,7 +29,8 @@ const host: HostProcess = {
   },
   createLogger: openLogger,
   onSignal: (listener) => {
-    for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => listener((stopSignal = signal)));
+    process.on('SIGTERM', listener);
+    process.on('SIGINT', listener);
     // Without a listener SIGHUP kills the process, even under `nohup`, because Node.js resets the handler.
     process.on('SIGHUP', listener);
   },
@@ -42,9 +41,7 @@ const host: HostProcess = {
 };
 
 const [command, ...rest] = host.args;
-void runCommand().then((reason) =>
-  reason === 'stopped' && stopSignal !== undefined ? exitAfterSignal(stopSignal) : exitProcess(exitCodes[reason]),
-);
+void runCommand().then((reason) => exitProcess(exitCodes[reason]));
 
 // The commands import lazily, so that --help and flag errors work where the storage engine cannot load.
 
