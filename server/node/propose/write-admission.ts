@@ -9,11 +9,9 @@ import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../l
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
 import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumGrowth } from '../../state/command-growth.js';
-import type { Command } from '../../state/model/command.js';
 import { netGrowthOf } from '../../state/net-growth.js';
 import type { StateMachine } from '../../state/state-machine.js';
-import { decodeCommand } from '../codec/command-codec.js';
-import { commandsIn } from '../codec/entry-batch.js';
+import { decodeCommands } from '../codec/entry-batch.js';
 import type { HeapReport, PeerTransport } from '../ports.js';
 import type { Appended } from './conf-changes.js';
 import { isHeapReserved, type Usage } from '../../lib/owners.js';
@@ -111,7 +109,8 @@ export class WriteAdmission {
     if (pendingBytes + worstBytes <= Math.min(this.#leastRoom('data').bytes, heap.freeBytes) / 2)
       return { bytes: worstBytes, isNet: false };
     const growth =
-      this.#waiting.get(data) ?? sumGrowth(commandsOf(data).map((command) => growthOf(command, state().machine)));
+      this.#waiting.get(data) ??
+      sumGrowth(decodeCommands(data).map(({ command }) => growthOf(command, state().machine)));
     if (growth === undefined) return { bytes: 0, isNet: false };
     const room = this.#leastRoom(growth.use);
     if (growth.bytes > room.bytes) return this.#netGrowthOf(data, room, pendingBytes);
@@ -125,7 +124,7 @@ export class WriteAdmission {
   #netGrowthOf(data: Uint8Array, room: Room, pendingBytes: number): Admitted | Appended {
     const { raft, state } = this.#deps;
     const { machine, applied } = state();
-    const bytes = commandsOf(data).reduce((sum, command) => sum + netGrowthOf(command, machine), 0);
+    const bytes = decodeCommands(data).reduce((sum, { command }) => sum + netGrowthOf(command, machine), 0);
     const roomBytes = Math.max(0, Math.floor(room.bytes));
     if (bytes > roomBytes) {
       const left = `the heap of ${memberName(room.member)} has room for ${roomBytes} of its ${room.limitBytes} bytes`;
@@ -162,8 +161,4 @@ export class WriteAdmission {
     }
     return least;
   }
-}
-
-function commandsOf(data: Uint8Array): readonly Command[] {
-  return commandsIn(data).map((one) => decodeCommand(one).command);
 }
