@@ -4,6 +4,7 @@
  */
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { put } from '../../api/txn.js';
+import { messageOf } from '../../core/quorate-error.js';
 import { leaseGrant, randomLeaseId } from '../../wire/lease-wire.js';
 import type { RangeMirror } from '../runtime/range-mirror.js';
 import type { Worker } from '../runtime/worker.js';
@@ -16,10 +17,9 @@ export function announceDeparture({ deps, lease }: Worker, prefix: string, index
   const id = randomLeaseId(deps.random);
   const write = put(`${prefix}${DEPARTED}${lease.id}`, JSON.stringify({ indexes }), { lease: id });
   const options = { timeout: Math.min(deps.timeoutMs, lease.ttlMs) };
-  void Promise.allSettled([
-    deps.caller.call(leaseGrant(lease.ttlMs, id), options),
-    deps.txn().then(write).commit(options),
-  ]);
+  Promise.all([deps.caller.call(leaseGrant(lease.ttlMs, id), options), deps.txn().then(write).commit(options)]).catch(
+    (error: unknown) => deps.logger.debug(`the partitions of a stopped worker stay reserved: ${messageOf(error)}`),
+  );
 }
 
 /** Returns whether any free partition has a former owner that may still return. */

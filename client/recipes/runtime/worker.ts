@@ -9,7 +9,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import type { Revision } from '../../core/ids.js';
-import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
+import { leaseTermsOf } from '../../core/lease-terms.js';
 import { invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
@@ -212,7 +212,7 @@ export async function runWorker(
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
   const { signal } = spec;
-  const terms = leaseTermsOf(spec);
+  const { ttl } = leaseTermsOf(spec);
   checkStopTimeout(spec.stopTimeout);
   deps.tasks.assertOpen();
   const stopping = new AbortController();
@@ -220,7 +220,7 @@ export async function runWorker(
   const task: WorkerTask = { stop, stopSignal: stopping.signal, hasStartedCallback: false };
   const forget = onAbort(signal, stop);
   try {
-    await deps.tasks.track(task, runPeriods(deps, spec, terms, task, work));
+    await deps.tasks.track(task, runPeriods(deps, spec, ttl, task, work));
   } catch (error) {
     throw task.hasStartedCallback ? withUnknownOutcome(error) : error;
   } finally {
@@ -231,13 +231,13 @@ export async function runWorker(
 async function runPeriods(
   deps: WorkDeps,
   { name, takesOverKeys, releaseOnDisconnect, outageGrace }: WorkerSpec,
-  terms: LeaseTerms,
+  ttl: number,
   task: WorkerTask,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
   const { clock, leases, logger, random } = deps;
   const signal = task.stopSignal;
-  const timeout = Math.min(deps.timeoutMs, terms.ttl);
+  const timeout = Math.min(deps.timeoutMs, ttl);
   let lease: Lease | undefined;
   let replaced: Lease | undefined;
   try {
@@ -245,10 +245,10 @@ async function runPeriods(
       try {
         lease = await sendUntilDone(deps, name, signal, () =>
           leases.grant({
-            ttl: terms.ttl,
+            ttl,
             releaseOnDisconnect,
             outageGrace,
-            timeout: Math.min(innerTimeoutMs(deps), terms.ttl),
+            timeout: Math.min(innerTimeoutMs(deps), ttl),
             signal,
           }),
         );
