@@ -24,7 +24,7 @@ import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/onc
 import { OnceResults } from './recipes/data/once-results.js';
 import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/data/rate-limiter.js';
 import { Reservations } from './recipes/data/reservations.js';
-import { transact, type Transaction } from './recipes/data/transact.js';
+import { transact, type Transaction, type TransactOptions } from './recipes/data/transact.js';
 import type { LockDeps } from './recipes/locks/own-locks.js';
 import { NameKinds } from './recipes/locks/name-kinds.js';
 import { RequestOrder } from './recipes/locks/request-order.js';
@@ -342,7 +342,7 @@ export class Client implements AsyncDisposable {
    */
   transact<Result>(
     run: (transaction: Transaction) => Result | Promise<Result>,
-    options: CallOptions = {},
+    options: TransactOptions = {},
   ): Promise<Result> {
     return transact(this.#recipeDeps, run, options);
   }

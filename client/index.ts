@@ -110,7 +110,7 @@ export type { LiveView } from './recipes/data/live-view.js';
 export type { Mirror, MirrorChange, MirrorOptions } from './recipes/data/mirror.js';
 export type { OnceFunction, OnceOptions } from './recipes/data/once.js';
 export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/data/rate-limiter.js';
-export type { Transaction } from './recipes/data/transact.js';
+export type { Transaction, TransactOptions } from './recipes/data/transact.js';
 export type { Mutex, MutexOptions } from './recipes/locks/mutex.js';
 export type { LockCallback, RunOptions, TryRunResult } from './recipes/locks/run-under.js';
 export type { RwLock, RwMode } from './recipes/locks/rw-lock.js';

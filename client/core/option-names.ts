@@ -2,6 +2,7 @@
 import { wrongType } from './argument-types.js';
 import { createWarningLogger, type Logger, warnOnce } from '../lib/logger.js';
 import { checkDurations } from './durations.js';
+import { invalid } from './numbers.js';
 import { invalidArgument, type QuorateError } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
@@ -113,6 +114,11 @@ export function findUnknownOptions(
 export function warnOrThrow(policy: OptionPolicy, key: string, error: QuorateError): void {
   if (policy.strictOptions) throw error;
   warnOnce(policy.logger, key, error.detail);
+}
+
+/** Checks a boolean option that earlier releases ignored, whatever its value. */
+export function warnUnlessBoolean(policy: OptionPolicy, name: string, value: unknown = false): void {
+  if (typeof value !== 'boolean') warnOrThrow(policy, name, invalid(`${name} must be true or false`, value));
 }
 
 /** Logs one warning per option name, or throws INVALID_ARGUMENT if the client has `strictOptions`. */

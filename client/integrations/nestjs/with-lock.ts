@@ -6,7 +6,6 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
-import { checkWaitForRelease } from '../../recipes/locks/background-releases.js';
 import type { RunOptions } from '../../recipes/locks/run-under.js';
 import { checkStopTimeout } from '../../recipes/runtime/stopping.js';
 import type { Grant } from '../../recipes/locks/grant.js';
@@ -60,14 +59,14 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
     throw invalid('@WithLock needs a name, or a function that returns one', name);
   }
   checkOptions(DEFAULT_POLICY, '@WithLock', options, WITH_LOCK_OPTIONS, rejectAll);
-  const { timeout = TIMEOUT_MS } = options;
+  const { timeout = TIMEOUT_MS, waitForRelease = true } = options;
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
-  checkWaitForRelease(options.waitForRelease);
+  if (typeof waitForRelease !== 'boolean') throw invalid('waitForRelease must be true or false', waitForRelease);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

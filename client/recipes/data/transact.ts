@@ -6,7 +6,14 @@ import type { CallOptions } from '../../calls/caller.js';
 import { type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { deadlineAfter, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
+import {
+  CALL_OPTIONS,
+  checkOptions,
+  MISLEADING_IN_WRITES,
+  type NamesOf,
+  rejectUnshared,
+  warnUnlessBoolean,
+} from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { runCallback } from '../../calls/timeout-errors.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
@@ -23,7 +30,17 @@ const TURN_MS = 250;
 /** A failed commit reads the revisions of this many keys, to find the contended one. */
 const PROBES_MAX = 16;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
+const TRANSACT_OPTIONS: NamesOf<TransactOptions> = { ...CALL_OPTIONS, sharedBackoff: true };
 const NO_REVISION = revision(0);
+
+/** The options of `client.transact`. */
+export interface TransactOptions extends CallOptions {
+  /**
+   * Lets the client's waiting transactions on a key back off together while they are too many to finish in time. More calls
+   * then succeed if dozens of clients contend for the key, but fewer can if only a few do. Default: false.
+   */
+  readonly sharedBackoff?: boolean;
+}
 
 /** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
 export class Transaction {
@@ -151,19 +168,20 @@ export class Transaction {
 export async function transact<Result>(
   deps: RecipeDeps,
   run: (transaction: Transaction) => Result | Promise<Result>,
-  options: CallOptions,
+  options: TransactOptions,
 ): Promise<Result> {
   checkOptions(
     deps,
     'client.transact',
     options,
-    CALL_OPTIONS,
+    TRANSACT_OPTIONS,
     rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
+  warnUnlessBoolean(deps, 'sharedBackoff', options.sharedBackoff);
   const { left, onRequired } = startDeadline(deps, options);
   const { clock } = deps;
-  const turns = new Turns(deps, left);
+  const turns = new Turns(deps, left, options.sharedBackoff === true);
   const runFunction = (transaction: Transaction): Promise<Result> => {
     const turn = turns.current;
     const timer = turn && clock.setTimer(turn.pass, TURN_MS);
@@ -195,9 +213,6 @@ export async function transact<Result>(
       }
       await turns.awaitRetry(attempts, conflict);
     }
-  } catch (error) {
-    if (isQuorateError(error, 'DEADLINE_EXCEEDED')) turns.recordTimeout();
-    throw error;
   } finally {
     turns.leave();
   }

@@ -7,8 +7,6 @@ import { type Conflict, Contention } from './contention.js';
 
 /** A turn covers retries for this long, so that the client's other transactions share the first backoffs. */
 const RETRIES_IN_TURN_MS = 100;
-/** A shared backoff can cost commits, so a client uses it only for this long after a contended transaction has timed out. */
-const OVERLOAD_MS = 60_000;
 
 interface ContendedKey {
   readonly key: Buffer;
@@ -26,17 +24,18 @@ interface Turn {
 
 /** The contended keys of each client, by their bytes as latin1 text. */
 const keysByClient = new WeakMap<object, Map<string, ContendedKey>>();
-const overloadedUntil = new WeakMap<object, number>();
 
 export class Turns {
   readonly #deps: RecipeDeps;
   readonly #left: TimeLeft;
+  readonly #sharesBackoff: boolean;
   #contended: ContendedKey | undefined;
   #current: Turn | undefined;
 
-  constructor(deps: RecipeDeps, left: TimeLeft) {
+  constructor(deps: RecipeDeps, left: TimeLeft, sharesBackoff: boolean) {
     this.#deps = deps;
     this.#left = left;
+    this.#sharesBackoff = sharesBackoff;
   }
 
   /** The turn in which the next attempt runs, if it needs one. */
@@ -51,10 +50,6 @@ export class Turns {
 
   recordCommit(): void {
     this.#contended?.contention.recordCommit();
-  }
-
-  recordTimeout(): void {
-    if (this.#contended !== undefined) overloadedUntil.set(this.#deps.kv, this.#deps.clock.now() + OVERLOAD_MS);
   }
 
   /** Waits until the next attempt may start. Throws DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING. */
@@ -98,7 +93,7 @@ export class Turns {
   async #awaitTurn({ key, contention, waiting }: ContendedKey): Promise<Turn | undefined> {
     const { clock, kv, random } = this.#deps;
     // A nested transaction would pause during the turn of the enclosing update.
-    const isNested = changing.active.length > 0;
+    const mayPause = this.#sharesBackoff && changing.active.length === 0;
     for (;;) {
       const { promise: passed, resolve: pass } = createDeferred<void>();
       await new Promise<void>((start, reject) => {
@@ -110,7 +105,6 @@ export class Turns {
       }
       const now = clock.now();
       const { timeout = Infinity, signal } = this.#left();
-      const mayPause = !isNested && now < (overloadedUntil.get(kv) ?? -Infinity);
       const pauseMs = mayPause ? contention.pauseMs(now, timeout, random) : 0;
       if (pauseMs === 0) {
         waiting.delete(this);

@@ -3,7 +3,6 @@
  * call settles, so the cluster applies it before the client's later writes and lock requests.
  */
 import { waitAtMost } from '../../calls/waiting.js';
-import { invalid } from '../../core/numbers.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { type Logger, warnEveryMinute } from '../../lib/logger.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
@@ -17,10 +16,6 @@ interface BackgroundDeps extends ReleaseDeps {
   readonly tasks: RunningTasks;
   readonly logger: Logger;
   readonly timeoutMs: number;
-}
-
-export function checkWaitForRelease(value: unknown = true): void {
-  if (typeof value !== 'boolean') throw invalid('waitForRelease must be true or false', value);
 }
 
 export class BackgroundReleases {

@@ -1,7 +1,6 @@
 /** The option `restart` of `election.lead`. */
 import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
-import { invalid } from '../../core/numbers.js';
-import { warnOrThrow } from '../../core/option-names.js';
+import { warnUnlessBoolean } from '../../core/option-names.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { reportCaught } from '../../lib/callback-observer.js';
 import { RestartBackoff } from '../runtime/restart-backoff.js';
@@ -20,11 +19,10 @@ interface Failure {
 export function restartPolicy(
   deps: GrantDeps,
   name: Buffer,
-  { restart = false, signal }: { readonly restart?: unknown; readonly signal?: AbortSignal | undefined },
+  { restart, signal }: { readonly restart?: unknown; readonly signal?: AbortSignal | undefined },
 ): (failure: Failure) => Promise<void> {
   const { clock, logger, tasks } = deps;
-  // Releases before 0.8.0 ignore any `restart` with a warning.
-  if (typeof restart !== 'boolean') warnOrThrow(deps, 'restart', invalid('restart must be true or false', restart));
+  warnUnlessBoolean(deps, 'restart', restart);
   const backoff = new RestartBackoff();
   return async ({ error, ledMs, overrun }) => {
     const isStopped = signal?.aborted === true || tasks.stopSignal.aborted;

@@ -1,9 +1,10 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
 import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
+import { warnUnlessBoolean } from '../../core/option-names.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
-import { type BackgroundReleases, checkWaitForRelease } from './background-releases.js';
+import type { BackgroundReleases } from './background-releases.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
 import { reportLateError } from '../runtime/late-errors.js';
@@ -139,13 +140,13 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 }
 
 /** Checks the arguments that only `run` has, and returns the other options. */
-function toAcquireOptions({ logger }: RunDeps, { body, options }: RunCall<unknown>): AcquireOptions {
+function toAcquireOptions(deps: RunDeps, { body, options }: RunCall<unknown>): AcquireOptions {
   checkFunction('the callback of a lock', body);
   if (options.stopTimeout === undefined && options.waitForRelease === undefined) return options;
   const { stopTimeout, waitForRelease, ...others } = options;
-  checkWaitForRelease(waitForRelease);
+  warnUnlessBoolean(deps, 'waitForRelease', waitForRelease);
   checkStopTimeout(stopTimeout);
-  warnIfSeconds(logger, 'a lock', 'stopTimeout', stopTimeout);
+  warnIfSeconds(deps.logger, 'a lock', 'stopTimeout', stopTimeout);
   return others;
 }
 

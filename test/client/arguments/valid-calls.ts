@@ -166,7 +166,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       ids: [name, unset('block')],
       rateLimiter: [name, { limit: 1, window: 1_000 }],
       once: [name, () => 1, { ...CALL, ...TYPED, ...unset('ttl lockTtl stopTimeout') }],
-      transact: [idle, CALL],
+      transact: [idle, { ...CALL, sharedBackoff: true }],
       mirror: ['k', { ...CALL, ...TYPED, maxKeys: undefined }],
       config: ['k', value, { ...CALL, default: 1, codec: undefined }],
       registry: [name, {}],

@@ -6,7 +6,7 @@ import { advanceExactly } from '../../fixture-internals.js';
 import { startWithClients } from '../../fixture.js';
 
 /** Starts concurrent increments, and returns how many succeed. `work` runs between the read and the commit. */
-async function increment(client: Client, calls: number, work?: () => unknown, timeout = 5_000): Promise<number> {
+async function increment(client: Client, calls: number, work?: () => unknown, options = {}): Promise<number> {
   const call = () =>
     client.transact(
       async (tx) => {
@@ -14,29 +14,29 @@ async function increment(client: Client, calls: number, work?: () => unknown, ti
         await work?.();
         tx.put('k', String(Number(entry?.text() ?? 0) + 1));
       },
-      { timeout },
+      { timeout: 5_000, sharedBackoff: true, ...options },
     );
   const results = await Promise.allSettled(Array.from({ length: calls }, call));
   return results.filter(({ status }) => status === 'fulfilled').length;
 }
 
 /** Starts a client whose requests take longer than those of another writer. A busy cluster is slow at first. */
-async function startBesideWriter({ isBusy = true, hasTimedOut = true } = {}) {
+async function startBesideWriter({ isBusy = true } = {}) {
   const { cluster, other, sleep } = await startWithClients();
   const link = new Bottleneck(cluster, 1_000_000);
   const client = await link.connect('far', { namespace: 'app/' });
-  if (hasTimedOut) await cluster.advanceUntil(increment(client, 1, () => other.kv.put('k', '0'), 500));
+  // An earlier timeout must not affect later calls.
+  await cluster.advanceUntil(increment(client, 1, () => other.kv.put('k', '0'), { timeout: 500 }));
   link.latencyMs = isBusy ? 100 : 5;
   void sleep(150).then(() => (link.latencyMs = 5));
   return { cluster, client, sleep, overwrite: () => other.kv.put('k', '0') };
 }
 
-it('the transactions of 50 clients leave a busy cluster time for commits after their first timeouts', async () => {
+it('the transactions of 50 clients leave a busy cluster time for commits', async () => {
   const { cluster, other } = await startWithClients();
   const link = new Bottleneck(cluster, 1_500);
   const clients: Client[] = [];
   for (let index = 0; index < 50; index += 1) clients.push(await link.connect(`c${index}`, { namespace: 'app/' }));
-  await cluster.advanceUntil(Promise.all(clients.map((client) => increment(client, 20))));
   let attempts = 0;
   const running = clients.map((client) => increment(client, 20, () => (attempts += 1)));
   const commits = (await cluster.advanceUntil(Promise.all(running))).reduce((sum, count) => sum + count);
@@ -60,13 +60,13 @@ it('a shared backoff saves attempts, and does not delay kv.update', async () => 
 });
 
 it.each([
-  { when: 'before any has timed out', hasTimedOut: false, timeout: 5_000 },
-  { when: 'on an idle cluster', isBusy: false, timeout: 5_000 },
-  { when: 'while there is enough time', isBusy: true, timeout: 120_000 },
-])('transactions share no backoff $when', async ({ timeout, ...setup }) => {
-  const { cluster, client, overwrite } = await startBesideWriter(setup);
+  { when: 'by default', isBusy: true, options: { sharedBackoff: undefined } },
+  { when: 'on an idle cluster', isBusy: false, options: {} },
+  { when: 'while there is enough time', isBusy: true, options: { timeout: 120_000 } },
+])('transactions share no backoff $when', async ({ isBusy, options }) => {
+  const { cluster, client, overwrite } = await startBesideWriter({ isBusy });
   let attempts = 0;
-  const running = increment(client, 20, () => (attempts += 1) < 55 && overwrite(), timeout);
+  const running = increment(client, 20, () => (attempts += 1) < 55 && overwrite(), options);
   expect(await cluster.advanceUntil(running, { timeLimit: 4_000 })).toBe(20);
 });
 

@@ -13,14 +13,14 @@ const noop = (): void => undefined;
 const request: Run = (client, body, options) => client.locks.request('a', options, body);
 const isFree = (client: Client) => client.locks.request('a', { ifAvailable: true }, (lock) => lock !== null);
 
-async function start(members: 1 | 3 = 1) {
+async function start(members: 1 | 3 = 1, options = {}) {
   const cluster = await startCluster({ members });
   const warnings: string[] = [];
   const logger = {
     ...silentLogger,
     warn: (message: string) => /lock|release/i.test(message) && warnings.push(message),
   };
-  const client = await cluster.connect('client', { logger });
+  const client = await cluster.connect('client', { logger, ...options });
   const other = await cluster.connect('other');
   /** Returns how many virtual ms the call takes after its callback has ended. */
   const waitAfter = (body: LockCallback<unknown>, options: RunOptions = {}, run = request): Promise<number> => {
@@ -51,10 +51,10 @@ describe.each<[string, Run]>([
     expect(warnings).toEqual([]);
   });
 
-  it('rejects a waitForRelease that is not a boolean', async () => {
-    const { client } = await start();
-    for (const waitForRelease of ['false', 0, null] as never[])
-      await expect(run(client, noop, { waitForRelease })).rejects.toThrow('waitForRelease must be true or false');
+  it.each(['false', 0, null] as never[])('warns of waitForRelease: %j, and waits', async (waitForRelease) => {
+    const { waitAfter, warnings } = await start(1, { strictOptions: false });
+    expect(await waitAfter(noop, { waitForRelease }, run)).toBeGreaterThan(0);
+    expect(warnings).toEqual([expect.stringContaining('waitForRelease must be true or false')]);
   });
 });
 
