@@ -5,6 +5,7 @@ import { migrate, openPool } from './database.js';
 import { startLedger } from './service.js';
 
 const database = openPool({ options: '-c search_path=ledger_test' });
+let reports = 0;
 
 async function scenario(cluster: TestCluster) {
   const pool = trackCalls(cluster, database);
@@ -32,6 +33,7 @@ async function scenario(cluster: TestCluster) {
   const { schedules } = await cluster.connect('check');
   const due = await schedules.history('report'); // empty if faults have delayed the first registration past 03:00
   assert.deepEqual(rows, [{ balance: 40, settled: 4, reports: due.length }]);
+  reports += due.length;
 }
 
 await database.query('DROP SCHEMA IF EXISTS ledger_test CASCADE; CREATE SCHEMA ledger_test');
@@ -41,6 +43,7 @@ const report = await explore(
   { seeds: 100, startsAt, virtualGlobals: true, deploys: true, callFailures: true },
   scenario,
 );
+assert.ok(reports > 0, 'the nightly job never ran');
 assert.deepEqual(report.warnings, []);
 console.log(`passed, with ${report.locksLost} lost locks`);
 await database.end();

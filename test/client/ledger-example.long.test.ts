@@ -10,6 +10,7 @@ import { settleTimeoutMs, until } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { freePorts } from '../harness/ports.js';
 import { startProcess } from '../harness/process.js';
+import { isNightly } from '../harness/seed.js';
 import { requireDatabase, useDatabase } from './integrations/fence/databases.js';
 import { INSTALL_TIMEOUT_MS, installOrms } from './integrations/fence/orms/install.js';
 import { openPool } from './integrations/fence/postgres-register.js';
@@ -19,6 +20,8 @@ const root = resolve(import.meta.dirname, '../..');
 const example = join(root, 'examples/ledger');
 const FILES = ['database.ts', 'service.ts', 'app.ts', 'failover.ts'];
 const FAILOVER_TIMEOUT_MS = 600_000;
+/** The default TTL plus 10 s. */
+const TAKEOVER_MS_MAX = 20_000;
 const page = await readFile(join(root, 'docs/first-service.md'), 'utf8');
 const blocksOf = (language: string): string[] =>
   [...page.matchAll(new RegExp(`docs: ledger -->\n\`\`\`${language}\n(.*?)\`\`\``, 'gs'))].map(([, code = '']) => code);
@@ -64,6 +67,9 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres'))('the ledge
       await symlink(join(root, path), join(project, path));
     }
     await cp(example, project, { recursive: true });
+    // On a busy machine, the test can need more than the example's 4 s to unblock a request.
+    const app = join(project, 'app.ts');
+    if (!isNightly) await writeFile(app, (await readFile(app, 'utf8')).replace('sleep(4_000)', 'sleep(100_000)'));
     await shell(migrate);
   }, INSTALL_TIMEOUT_MS);
   afterAll(() => Promise.all([pool.end(), rm(project, { recursive: true })]));
@@ -131,7 +137,8 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres'))('the ledge
       () => frozen.deposit('bob', 'first'),
       () => frozen.program.signal('SIGSTOP'),
     );
-    await expect.poll(() => successor.deposit('bob', 'second'), { timeout: settleTimeoutMs }).toBe(204);
+    const timeout = isNightly ? TAKEOVER_MS_MAX : settleTimeoutMs;
+    await expect.poll(() => successor.deposit('bob', 'second'), { timeout }).toBe(204);
     frozen.program.signal('SIGCONT');
     expect(await status).toBe(503);
     await expect.poll(() => frozen.deposit('bob', 'first')).toBe(204);
