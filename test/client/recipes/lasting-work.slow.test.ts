@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { CronRun, Term } from '../../../client/index.js';
 import { clusterCron } from '../../../client/cron-index.js';
 import { aborted, never, startWithClients, waitFor } from '../fixture.js';
+import { changeAlarm } from '../fixture-internals.js';
 
 async function setUp() {
   const { cluster, other, sleep } = await startWithClients();
@@ -55,6 +56,17 @@ describe('lead with restart', () => {
     await cluster.advanceUntil(leading);
     expect(events).toEqual(['start', 'end', 'start']);
     expect(logged).toContainEqual(expect.stringContaining('TERM_OVERRUN'));
+  });
+
+  it('continues after a NOSPACE alarm has refused its writes', async () => {
+    const { cluster, client, logged } = await setUp();
+    await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
+    const leading = client.election('e').lead(() => client.kv.put('k', 'v'), { restart });
+    await cluster.advance(10_000);
+    expect(logged).toEqual(Array(4).fill(expect.stringContaining('NO_SPACE')));
+    await changeAlarm(cluster, 'DEACTIVATE', 'NOSPACE');
+    await cluster.advanceUntil(leading);
+    expect((await client.kv.get('k'))?.text()).toBe('v');
   });
 
   it.each(['CLOSED', 'CANCELED'])('ends its backoff at once with %s', async (code) => {

@@ -127,4 +127,12 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     hazard: 'An instance takes over the rest of its own claim while the first job is still running.',
     replacements: [{ file: SCHEDULE, find: 'return isClaimed || ', replace: 'return ' }],
   },
+  {
+    name: 'cron run outlives its jobTimeout',
+    test: { file: 'test/client/recipes/lasting-work.slow.test.ts', title: 'ends a hung run' },
+    hazard: 'A hung run makes its schedule skip all later runs.',
+    replacements: [
+      { file: 'client/recipes/cron/perform.ts', find: 'task, jobTimeout }', replace: 'task, jobTimeout: Infinity }' },
+    ],
+  },
 ];

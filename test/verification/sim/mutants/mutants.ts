@@ -3,6 +3,7 @@ import { CRON_MUTANTS } from './cron-mutants.js';
 import { EARLY_ELECTION_MUTANTS } from './early-election-mutants.js';
 import { DISCONNECT_MUTANTS } from './disconnect-mutants.js';
 import { FAILOVER_MUTANTS } from './failover-mutants.js';
+import { FENCE_MUTANTS } from './fence-mutants.js';
 import * as FOCUS from './focus.js';
 import { FULL_STORE_MUTANTS } from './full-store-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
@@ -56,6 +57,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(CRON_MUTANTS, FOCUS.CRON),
   ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),
   ...focused(WORK_MUTANTS, FOCUS.RECIPES),
+  ...focused(FENCE_MUTANTS, FOCUS.RECIPES),
   ...PROGRESS_MUTANTS,
   ...focused(USER_MUTANTS, FOCUS.USERS),
   ...focused(SPACE_MUTANTS, FOCUS.QUOTA),

@@ -148,4 +148,12 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
       { file: 'client/recipes/data/transact.ts', find: '.if(...unchanged)', replace: '.if(...unchanged.slice(9))' },
     ],
   },
+  {
+    name: 'restarted leader has no backoff',
+    test: { file: 'test/client/recipes/lasting-work.slow.test.ts', title: 'logs each error, and backs off' },
+    hazard: 'Leaders whose database is down campaign in a tight loop.',
+    replacements: [
+      { file: 'client/recipes/locks/lead-restart.ts', find: 'clock, ms, stop', replace: 'clock, 0, stop' },
+    ],
+  },
 ];
