@@ -12,7 +12,6 @@ import {
   MISLEADING_IN_WRITES,
   type NamesOf,
   rejectUnshared,
-  warnUnlessBoolean,
 } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { runCallback } from '../../calls/timeout-errors.js';
@@ -178,10 +177,11 @@ export async function transact<Result>(
     rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
-  warnUnlessBoolean(deps, 'sharedBackoff', options.sharedBackoff);
+  const { sharedBackoff = false } = options;
+  if (typeof sharedBackoff !== 'boolean') throw invalid('sharedBackoff must be true or false', sharedBackoff);
   const { left, onRequired } = startDeadline(deps, options);
   const { clock } = deps;
-  const turns = new Turns(deps, left, options.sharedBackoff === true);
+  const turns = new Turns(deps, left, sharedBackoff);
   const runFunction = (transaction: Transaction): Promise<Result> => {
     const turn = turns.current;
     const timer = turn && clock.setTimer(turn.pass, TURN_MS);

@@ -76,3 +76,9 @@ it('the conflicts of slow functions cause no shared backoff', async () => {
   await cluster.advanceUntil(increment(client, 20, () => ((attempts += 1), overwrite().then(() => sleep(100)))));
   expect(attempts).toBeGreaterThan(60);
 });
+
+it('transact rejects a sharedBackoff that is not a boolean', async () => {
+  const { client } = await startWithClients();
+  const call = client.transact(() => expect.unreachable(), { sharedBackoff: 'yes' as never });
+  await expect(call).rejects.toThrow(/INVALID_ARGUMENT.*sharedBackoff.*yes/);
+});
