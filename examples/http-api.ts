@@ -38,4 +38,4 @@ const server = createServer((request, response) => {
 server.listen(Number(process.env['PORT'] ?? 0), '127.0.0.1', () => {
   console.log(`${me} listens on http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 });
-process.once('SIGTERM', () => server.close(() => void client.close()));
+for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => server.close(() => void client.close()));
