@@ -14,7 +14,7 @@ const LINE = /^([0-9a-f]{1,16}) (\d{1,9})\n/gm;
 /** The first boot starts with the levels in `bootstrapDisks`, so that a new cluster need not wait for a late member. */
 export async function openPeerLevels(
   dataDir: string,
-  { clusterId, boot }: Pick<LoadedMember, 'clusterId' | 'boot'>,
+  { clusterId, memberId, boot }: Pick<LoadedMember, 'clusterId' | 'memberId' | 'boot'>,
   logger: Logger,
   bootstrapDisks: BootstrapDisks = new Map(),
 ): Promise<{ get(peer: bigint): number | undefined; set(peer: bigint, level: number): unknown }> {
@@ -24,6 +24,7 @@ export async function openPeerLevels(
   const lines = text.startsWith(heading(boot - 1)) ? [...text.matchAll(LINE)] : [];
   const levels = new Map(lines.map(([, id, level]) => [BigInt(`0x${id}`), Number(level)]));
   if (boot === 1) for (const [id, level] of bootstrapLevels(bootstrapDisks)) levels.set(id, level);
+  levels.delete(memberId);
   const save = () => file.save(heading(boot) + [...levels].map(([id, at]) => `${id.toString(16)} ${at}\n`).join(''));
   if (text !== '' || levels.size > 0) await save();
   return { get: (peer) => levels.get(peer), set: (peer, level) => (levels.set(peer, level), save()) };

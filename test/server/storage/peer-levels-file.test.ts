@@ -7,7 +7,8 @@ import { openPeerLevels } from '../../../server/storage/data-dir/peer-levels-fil
 
 describe('the file peer-levels', () => {
   let folder = '';
-  const open = (boot: number, clusterId = 0xcn) => openPeerLevels(folder, { clusterId, boot }, silentLogger);
+  const open = (boot: number, clusterId = 0xcn) =>
+    openPeerLevels(folder, { clusterId, memberId: 1n, boot }, silentLogger);
 
   beforeEach(async () => {
     folder = await mkdtemp(join(tmpdir(), 'quorate-peer-levels-'));
@@ -30,13 +31,15 @@ describe('the file peer-levels', () => {
     expect((await open(2, 0xdn)).get(0xan)).toBeUndefined();
   });
 
-  it('takes the levels in the disk IDs at the first boot only, and stores them', async () => {
+  it('takes the levels of the peers from their disk IDs at the first boot only, and stores them', async () => {
     const disks = new Map([
+      [1n, 'seed-0d+level8@17'],
       [0xan, 'seed-1f+level8+small@17'],
       [0xbn, 'seed-2e@17'],
     ]);
     const levelsAt = async (boot: number) => {
-      const levels = await openPeerLevels(folder, { clusterId: 0xdn, boot }, silentLogger, disks);
+      const levels = await openPeerLevels(folder, { clusterId: 0xdn, memberId: 1n, boot }, silentLogger, disks);
+      expect(levels.get(1n)).toBeUndefined();
       return [levels.get(0xan), levels.get(0xbn)];
     };
     await rm(join(folder, 'peer-levels'));
