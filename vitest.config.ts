@@ -31,6 +31,7 @@ const NODE_API_TESTS = [
   'test/server/host/young-generation*',
   'test/integration/stream-ids*',
   'test/integration/unix-sockets*',
+  'test/testing/library-calls*',
   'test/testing/virtual-globals*',
 ];
 /** QUORATE_NODE_APIS=1 limits the projects `unit` and `slow` to those tests. */

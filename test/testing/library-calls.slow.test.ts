@@ -85,7 +85,10 @@ describe('explore', () => {
 });
 
 describe('explore with a tracked pool below an ORM', () => {
-  const lazyQuery = library('(pool, query) => ({ then: (...handlers) => pool.query(query).then(...handlers) })');
+  // The query starts from a queue. On Node.js 26, the stack of a `then` method includes the function that awaits it.
+  const queuedQuery = library(`(pool, query) => new Promise((resolve) => {
+    Promise.resolve().then(() => resolve(pool.query(query)));
+  })`);
 
   async function run(seeds: number, first: string, queryOf = (text: string): unknown => text) {
     const failed = new Set<number>();
@@ -94,7 +97,7 @@ describe('explore with a tracked pool below an ORM', () => {
       const texts = ['BEGIN', first, `UPDATE t SET n = ${cluster.seed}, s = '${'x'.repeat(cluster.seed)}'`, 'COMMIT'];
       await finish(cluster, 'a', async () => {
         for (const [index, text] of texts.entries())
-          await Promise.resolve(lazyQuery(pool, queryOf(text))).catch(() => failed.add(index));
+          await queuedQuery(pool, queryOf(text)).catch(() => failed.add(index));
       });
     });
     return { ...report, failed: failed.size };

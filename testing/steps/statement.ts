@@ -1,6 +1,6 @@
 /**
  * Identifies the calls that an ORM makes on a `pg` pool. An ORM starts a query in a `then` method or from a queue, so
- * the stack has no frame of the application, and only the SQL distinguishes the queries.
+ * the stack may have no frame of the application. Then only the SQL distinguishes the queries.
  */
 import { propertyOf } from '../../client/core/quorate-error.js';
 import type { Place } from './place.js';
