@@ -16,6 +16,18 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 const start = (folder: string, logger = silentLogger) =>
   startServer(createConfig({ 'data-dir': join(root, folder), ...ANY_PORTS }), { logger });
 
+/** Blocks the event loop, so the member starts no file operation meanwhile. */
+function deleteData(): void {
+  const remove = () => rmSync(join(root, 'data'), { recursive: true });
+  try {
+    remove();
+  } catch (error) {
+    // An operation on `revision-times` was already in the thread pool, and has added a directory entry.
+    if (Object(error).code !== 'ENOTEMPTY') throw error;
+    remove();
+  }
+}
+
 async function warningsOfStart(folder: string): Promise<readonly unknown[]> {
   const found: unknown[] = [];
   const warn: Logger['warn'] = (message, fields) => void (message.includes('--data-dir') && found.push(fields));
@@ -40,7 +52,7 @@ it('a member whose data directory was deleted stops instead of acknowledging a w
   const server = await start('data');
   const client = await connect(server, { logger: silentLogger });
   await client.kv.put('k', 'kept');
-  rmSync(join(root, 'data'), { recursive: true });
+  deleteData();
   await expect(client.kv.put('k', 'lost')).rejects.toMatchObject({ name: 'QuorateError' });
   expect(await server.done).toBe('badDataDir');
   await client.close();
@@ -50,7 +62,7 @@ it('a program can delete the data directory before it closes its client and stop
   const server = await start('data');
   const client = await connect(server, { logger: silentLogger });
   await client.kv.put('k', 'v');
-  rmSync(join(root, 'data'), { recursive: true });
+  deleteData();
   await client.close();
   await expect(server.stop()).resolves.toBeUndefined();
 });
