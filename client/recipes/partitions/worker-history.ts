@@ -30,10 +30,10 @@ export class WorkerHistory {
     return this.#lostLeases.map(({ id }) => id);
   }
 
-  /** Announces the departure if the worker stops between the end of this period and the next `endRecovery`. */
+  /** Notifies the other workers if this one stops between the end of this period and the next `endRecovery`. */
   recoverAfter(worker: Worker, prefix: string): void {
     onAbort(worker.signal, () => {
-      if (worker.stopSignal.aborted || this.indexes.length === 0) return;
+      if (worker.stopSignal.aborted || this.indexes.length === 0 || this.workerCount === 1) return;
       this.#forgetStop ??= onAbort(worker.stopSignal, () => announceDeparture(worker, prefix, this.indexes));
     });
   }

@@ -1,5 +1,5 @@
 /** Processes on virtual time that each own partitions and register an instance, and a caller of those instances. */
-import { connect, type PartitionsOptions } from '../../../client/index.js';
+import { type Client, connect, type PartitionsOptions } from '../../../client/index.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { aborted, startCluster, waitFor } from '../fixture.js';
 import { connectSettings } from '../fixture-internals.js';
@@ -32,8 +32,10 @@ export async function startFleet(options: FleetOptions = {}) {
   /** The process that runs each partition, or an empty string. */
   const owners = Array<string>(count).fill('');
   const seen = { starts: 0 };
+  const clients = new Map<string, Client>();
   const join = async (name: string) => {
     const client = await open(name);
+    clients.set(name, client);
     void client.partitions('work', { count, rebalanceDelay }).run(
       async ({ index, signal }) => {
         seen.starts += 1;
@@ -75,7 +77,7 @@ export async function startFleet(options: FleetOptions = {}) {
       await cluster.advance(gapMs);
     }
   };
-  return { cluster, caller, owners, seen, lists, registrations, join, outage, reconnect };
+  return { cluster, caller, clients, owners, seen, lists, registrations, join, outage, reconnect };
 }
 
 type Fleet = Awaited<ReturnType<typeof startFleet>>;

@@ -100,6 +100,28 @@ describe('a partition after an outage', () => {
     expect(await client.kv.count({ prefix: 'partitions/work/departed/' })).toBe(0);
   });
 
+  it('leaves no key if its only worker closes right after the outage', async () => {
+    const { cluster, client, other } = await startWithClients();
+    void client.partitions('work', { count: 4 }).run(({ signal }) => aborted(signal));
+    await cluster.advance(1_000);
+    const heal = cluster.isolate(client);
+    await cluster.advance(50_000);
+    heal();
+    await cluster.advanceUntil(client.close({ timeout: 20_000 }));
+    expect(await other.kv.count({ prefix: 'partitions/work/' })).toBe(0);
+  });
+
+  it('is reserved for only a TTL if its worker closes before its network is back', async () => {
+    const { cluster, clients, owners, outage, reconnect } = await startFleet();
+    await outage('a broken path');
+    await cluster.advanceUntil((clients.get('b') ?? expect.unreachable()).close());
+    await reconnect('dac', 0);
+    await cluster.advance(9_000);
+    expect(owners).toContain('');
+    await cluster.advance(10_000);
+    expect(new Set(owners)).toEqual(new Set('acd'));
+  });
+
   it.each(['returns', 'hangs'])('waits for its own earlier callback, which %s', async (end) => {
     const { cluster, client } = await startWithClients();
     const step = createDeferred<void>();
