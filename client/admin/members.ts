@@ -1,7 +1,7 @@
 import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
 import { formatId } from '#common/format.js';
 import { addressOf } from '../core/endpoints.js';
-import { invalid } from '../core/numbers.js';
+import { checkBoolean, invalid } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc, checkAdminOptions } from './rpc.js';
 import { clusterService, maintenanceService } from './services.js';
@@ -62,7 +62,7 @@ export class Members {
   ): Promise<{ readonly member: Member; readonly members: readonly Member[] }> {
     checkAdminOptions(this.#rpc, 'admin.members.add', options, { ...ADMIN_CALL_OPTIONS, learner: true });
     const { learner: isLearner = false, ...call } = options;
-    if (typeof isLearner !== 'boolean') throw invalid('learner must be true or false', isLearner);
+    checkBoolean('learner', isLearner);
     const request = { peerURLs: checkedUrls(peerUrls), isLearner };
     const result = await this.#rpc.write(await clusterService(), 'memberAdd', request, call);
     const { member } = result.response;

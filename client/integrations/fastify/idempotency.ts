@@ -4,7 +4,7 @@ import { createDeferred } from '#common/deferred.js';
 import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
-import { checkMs, invalid } from '../../core/numbers.js';
+import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../../recipes/locks/grant.js';
@@ -99,11 +99,10 @@ function settingsFrom(options: IdempotencyOptions): Required<IdempotencyOptions>
   }
   const { scope, required = true, timeout = TIMEOUT_MS, fingerprint = ({ body }): unknown => body } = options;
   checkMs('timeout', timeout);
-  if (typeof required !== 'boolean') throw invalid('idempotency.required must be true or false', required);
+  checkBoolean('idempotency.required', required);
   if (typeof fingerprint !== 'function') throw invalid('idempotency.fingerprint must be a function', fingerprint);
   const { replayCookies = false } = options;
-  if (typeof replayCookies !== 'boolean')
-    throw invalid('idempotency.replayCookies must be true or false', replayCookies);
+  checkBoolean('idempotency.replayCookies', replayCookies);
   return { scope, required, ttl: ttlOf(options) ?? TTL_MS, timeout, fingerprint, replayCookies };
 }
 

@@ -5,7 +5,7 @@ import type { WithPasswordFile } from '../../api/connect-options.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import { Client } from '../../client.js';
 import { wrongType } from '../../core/argument-types.js';
-import { checkMs, invalid } from '../../core/numbers.js';
+import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
@@ -131,7 +131,7 @@ class Connection implements OnApplicationShutdown {
     checkOptions(DEFAULT_POLICY, 'QuorateModule', options, MODULE_OPTIONS, rejectAll);
     const { shutdownTimeout = SHUTDOWN_MS, jobs = true, ...source } = options;
     checkMs('shutdownTimeout', shutdownTimeout);
-    if (typeof jobs !== 'boolean') throw invalid('jobs must be true or false', jobs);
+    checkBoolean('jobs', jobs);
     this.shutdownTimeoutMs = shutdownTimeout;
     this.runsJobs = jobs;
     this.logger = source.logger ?? nestLogger();

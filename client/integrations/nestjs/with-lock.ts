@@ -2,7 +2,7 @@ import { Inject } from '@nestjs/common';
 import { CallContext } from '../../api/call-context.js';
 import { Client } from '../../client.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
-import { checkMs, invalid } from '../../core/numbers.js';
+import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
@@ -66,7 +66,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
-  if (typeof waitForRelease !== 'boolean') throw invalid('waitForRelease must be true or false', waitForRelease);
+  checkBoolean('waitForRelease', waitForRelease);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

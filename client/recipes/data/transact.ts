@@ -5,7 +5,7 @@ import { cmp, del, Op, put, type PutOptions, type Ownership } from '../../api/tx
 import type { CallOptions } from '../../calls/caller.js';
 import { type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
-import { deadlineAfter, invalid } from '../../core/numbers.js';
+import { checkBoolean, deadlineAfter, invalid } from '../../core/numbers.js';
 import {
   CALL_OPTIONS,
   checkOptions,
@@ -178,7 +178,7 @@ export async function transact<Result>(
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const { sharedBackoff = false } = options;
-  if (typeof sharedBackoff !== 'boolean') throw invalid('sharedBackoff must be true or false', sharedBackoff);
+  checkBoolean('sharedBackoff', sharedBackoff);
   const { left, onRequired } = startDeadline(deps, options);
   const { clock } = deps;
   const turns = new Turns(deps, left, sharedBackoff);
