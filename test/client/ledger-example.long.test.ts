@@ -56,6 +56,13 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres'))('the ledge
   const untilRow = (sql: string) => until(sql, settleTimeoutMs, async () => (await pool.query(sql)).rows[0]);
   const balanceOf = async (id: string) =>
     (await pool.query('SELECT balance FROM accounts WHERE id = $1', [id])).rows[0]?.balance;
+  /** Changes a file of the example until the test ends. */
+  const edit = async (name: string, pattern: string | RegExp, replacement: string) => {
+    const file = join(project, name);
+    const source = await readFile(file, 'utf8');
+    onTestFinished(() => writeFile(file, source));
+    await writeFile(file, source.replace(pattern, replacement));
+  };
 
   beforeAll(async () => {
     project = await mkdtemp(join(tmpdir(), 'quorate-ledger-'));
@@ -146,11 +153,14 @@ describe.runIf(requirePeer('quorate') && requireDatabase('postgres'))('the ledge
   });
 
   it('fails its failover test without the check for an earlier attempt', { timeout: FAILOVER_TIMEOUT_MS }, async () => {
-    const file = join(project, 'service.ts');
-    const source = await readFile(file, 'utf8');
-    onTestFinished(() => writeFile(file, source));
-    await writeFile(file, source.replace(/.*rowCount.*/, ''));
+    await edit('service.ts', /.*rowCount.*/, '');
     await expect(shell(failover)).rejects.toThrow(/Seed \d+ failed.*balance: [5-9]0/s);
+  });
+
+  it('fails its failover test if the nightly job never runs', { timeout: FAILOVER_TIMEOUT_MS }, async () => {
+    await edit('service.ts', '0 3 * * *', '0 4 * * *');
+    await edit('failover.ts', 'seeds: 100', 'seeds: 2');
+    await expect(shell(failover)).rejects.toThrow('the nightly job never ran');
   });
 
   it('passes its failover test', { timeout: FAILOVER_TIMEOUT_MS }, async () => {
