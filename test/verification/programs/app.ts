@@ -2,7 +2,7 @@
 import type { Client } from '../../../client/index.js';
 import { runCallback } from './callback.js';
 import { checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.js';
-import { mayBeLate } from './exceptions.js';
+import { mayBeLate, mayStayOpenMs } from './exceptions.js';
 import { recipeOf } from './recipes.js';
 import { type App, codeOf, OwnError, type ServiceRun, type World } from './world.js';
 
@@ -24,7 +24,7 @@ export function startApp(world: World, slot: number): void {
       connectedAt: world.now,
       stop: new AbortController(),
       pending: new Set(),
-      close: (timeout) => close(world, app, timeout, timers),
+      close: (timeout, isInCallback = false) => close(world, app, timeout, isInCallback, timers),
     };
     world.apps.push(app);
     return Promise.all(world.services.map((service) => serve(world, app, service)));
@@ -61,6 +61,7 @@ async function close(
   world: World,
   app: App,
   timeout: number,
+  isInCallback: boolean,
   timers: ReadonlySet<{ readonly ms: number }>,
 ): Promise<void> {
   const deadline = world.now + timeout + TIMEOUT_SLACK_MS;
@@ -71,12 +72,15 @@ async function close(
   app.state = 'closed';
   world.cluster.note(`${app.name}: close resolves`);
   if (world.now > deadline && !mayBeLate(app)) world.report('close-overruns', undefined, app.name);
-  app.process.clock.setTimer(() => {
-    const calls = world.services.flatMap((service) => service.calls).filter((call) => call.app === app);
-    const isIdle = calls.every(({ endedAt = Infinity }) => endedAt < world.now - IDLE_MS);
-    if (isIdle && app.client.state === 'closed' && !mayBeLate(app))
-      for (const { ms } of timers) world.report('timer-after-close', undefined, `${ms} ms in ${app.name}`);
-  }, 1.5 * IDLE_MS);
+  app.process.clock.setTimer(
+    () => {
+      const calls = world.services.flatMap((service) => service.calls).filter((call) => call.app === app);
+      const isIdle = calls.every(({ endedAt = Infinity }) => endedAt < world.now - IDLE_MS);
+      if (isIdle && !mayBeLate(app))
+        for (const { ms } of timers) world.report('timer-after-close', undefined, `${ms} ms in ${app.name}`);
+    },
+    mayStayOpenMs(isInCallback, timeout) + 1.5 * IDLE_MS,
+  );
 }
 
 /** Returns the live set of the client's timers that would keep a real process alive. */

@@ -11,11 +11,19 @@ import { isSame } from './world.js';
  */
 const SCHEDULES = 6;
 
+const LOST_WORK = ['job-vanishes', 'healthy-job-dead', 'false-success', 'wrong-result'];
+/** For each harm, the violations that the contract accepts it to avoid. */
+const WORSE_THAN: Readonly<Record<string, readonly string[]>> = {
+  'takeover-ms': [...LOST_WORK, 'finished-work-repeats', 'beside-itself'],
+  'repeated-work': LOST_WORK,
+  'dead-letters': ['job-vanishes'],
+};
+
 /** Returns the result on `product`, with only the findings in which it is worse than `baseline`. */
 export async function compare(product: Product, baseline: Product, plan: Plan): Promise<Result> {
   const [result, old] = [await runPlan(product, plan), await runPlan(baseline, plan)];
   let suspects = result.harms
-    .filter((harm) => !isCostOfSavedJob(harm, result, old))
+    .filter((harm) => !isPreferred(harm, result, old))
     .map((harm) => ({ ...harm, before: amountIn(old, harm) }))
     .filter(isWorse);
   for (let schedule = 1; schedule < SCHEDULES && suspects.length > 0; schedule += 1) {
@@ -46,12 +54,16 @@ export async function compare(product: Product, baseline: Product, plan: Plan): 
   };
 }
 
-/** The contract prefers a delay to lost work. A job that the baseline has lost has no takeover time there. */
-function isCostOfSavedJob(harm: Harm, result: Result, old: Result): boolean {
-  if (harm.name !== 'takeover-ms') return false;
+/** Whether the contract's order of preference ranks `harm` above what the baseline has done to the same service. */
+function isPreferred(harm: Harm, result: Result, old: Result): boolean {
+  const violates = ({ findings }: Result): boolean =>
+    findings.some(
+      ({ check, service }) => service === harm.service && WORSE_THAN[harm.name]?.some((name) => check.startsWith(name)),
+    );
+  if (violates(old) && !violates(result)) return true;
+  // A dead letter has no takeover time.
   const dead = { ...harm, name: 'dead-letters' };
-  const hasVanished = old.findings.some(({ check, service }) => check === 'job-vanishes' && service === harm.service);
-  return hasVanished || amountIn(old, dead) > amountIn(result, dead);
+  return harm.name === 'takeover-ms' && amountIn(old, dead) > amountIn(result, dead);
 }
 
 function amountIn({ harms }: Result, { service, name }: Harm): number {

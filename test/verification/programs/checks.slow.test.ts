@@ -82,6 +82,9 @@ const givesUp = inRecipes(
 );
 const closesLate: Bug = (client, { sleep }) =>
   patch<Client['close']>(client, 'close', (close) => (options) => close(options).then(() => sleep(6_500)));
+const leaksTimerInFirstProcess: Bug = ({ clock }, { name, sleep }) =>
+  name === 'p0.0' && sleep(1).then(() => clock.setTimer(() => undefined, 600_000));
+const neverDisconnects: Bug = ({ lease }) => patch(lease, 'revokeAll', () => () => new Promise(() => undefined));
 
 const OUTAGE: Fault = { kind: 'down', at: 3_000, ms: 15_000, target: 0 };
 const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
@@ -132,6 +135,8 @@ describe('the checks', () => {
       ({ clock }, { sleep }) => sleep(1).then(() => clock.setTimer(() => undefined, 600_000)),
       planOf('mutex'),
     ],
+    [['timer-after-close'], leaksTimerInFirstProcess, planOf('queue', { close: 'awaited' }, {}, OUTAGE)],
+    [['stays-open'], neverDisconnects, planOf('mutex')],
   ])('report %j only for a faulty client', async (checks, bug, plan) => {
     expect(checksOf(await runPlan(correct, plan))).toEqual([]);
     expect(checksOf(await runPlan(productWith(bug), plan))).toEqual(expect.arrayContaining(checks));
@@ -153,6 +158,13 @@ describe('a comparison with a baseline', () => {
   ])('reports %s unless the baseline has the bug too', async (check, bug, plan) => {
     expect(checksOf(await compare(productWith(bug), correct, plan))).toContain(check);
     expect(checksOf(await compare(productWith(bug), productWith(bug), plan))).toEqual([]);
+  });
+
+  it('prefers repeated work to lost work, and not the reverse', async () => {
+    const [repeats, loses] = [productWith(runsTwice), productWith(failsAfterWork)];
+    const plan = planOf('queue', {}, { attempts: 1 });
+    expect(checksOf(await compare(repeats, loses, plan))).not.toContain('worse-repeated-work');
+    expect(checksOf(await compare(loses, repeats, plan))).toContain('worse-dead-letters');
   });
 
   it('omits what the baseline lacks', () => {

@@ -12,7 +12,7 @@ const HANDLER_DELAY_MS = 1_500;
 export function registerCloser(world: World, { app, signals }: Call, { close }: Behavior): void {
   const shutDown = async (): Promise<void> => {
     if (!mayClose(world, app)) return;
-    await app.close(TIMEOUT_MS);
+    await app.close(TIMEOUT_MS, true);
     app.isTornDown = true;
   };
   const handler = (): void => void shutDown();
@@ -34,9 +34,9 @@ export function registerCloser(world: World, { app, signals }: Call, { close }: 
 
 export async function closeAfterWork(world: World, { app }: Call, { close }: Behavior): Promise<void> {
   if (!mayClose(world, app)) return;
-  if (close === 'awaited') await app.close(TIMEOUT_MS);
+  if (close === 'awaited') await app.close(TIMEOUT_MS, true);
   if (close === 'unawaited') {
-    void app.close(TIMEOUT_MS);
+    void app.close(TIMEOUT_MS, true);
     await app.process.sleep(500);
   }
 }

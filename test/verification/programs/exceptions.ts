@@ -97,3 +97,13 @@ export function isFailureOfWork(call: Call, now: number): boolean {
 export function mayLeaveLease(app: App): boolean {
   return app.state !== 'open';
 }
+
+/** Contract, Giving up a lease: "It leaves a lease for one TTL, whose only key lists the partitions that it has given up." */
+export function mayOutliveClient(keysOfLease: readonly string[]): boolean {
+  return keysOfLease.length === 1 && keysOfLease.every((key) => /^partitions\/[^/]+\/departed\//.test(key));
+}
+
+/** Contract, Stopping a callback: "The client can stay open for another `timeout` after the call has resolved." */
+export function mayStayOpenMs(isClosedInCallback: boolean, timeout: number): number {
+  return isClosedInCallback ? timeout : 0;
+}

@@ -3,7 +3,7 @@ import * as allowed from './exceptions.js';
 import { leasesOf } from './faults.js';
 import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
 import { cronItem, PARTITIONS } from './recipes.js';
-import { callsFor, codeOf, isHeld, type ServiceRun, type World } from './world.js';
+import { type App, callsFor, codeOf, isHeld, type ServiceRun, type World } from './world.js';
 
 const POLL_MS = 2_000;
 const RECOVERY_MS_MAX = 120_000;
@@ -34,12 +34,30 @@ export async function checkShutdown(world: World): Promise<void> {
   for (const app of living) if (app.state === 'open') void app.process.run(() => void app.close(CLOSE_TIMEOUT_MS));
   await world.cluster.advance(CLOSE_TIMEOUT_MS + POLL_MS);
   const hasNoLease = async (): Promise<boolean> => (await world.cluster.advanceUntil(leasesOf(world))).length === 0;
-  if (mayLeaveLease) await pollUntil(world, hasNoLease);
+  if (mayLeaveLease || (await world.cluster.advanceUntil(keysByLease(world))).every(allowed.mayOutliveClient))
+    await pollUntil(world, hasNoLease);
   if (!(await hasNoLease())) world.report('leftover-lease');
   for (const app of living) for (const service of app.pending) world.report('pending-after-close', service, app.name);
-  const isClosed = (): boolean => living.every(({ client }) => client.state === 'closed');
+  const isClosed = async (): Promise<boolean> =>
+    (await world.cluster.advanceUntil(Promise.all(living.map(refusesCalls)))).every(Boolean);
   await pollUntil(world, isClosed);
-  if (!isClosed()) world.report('stays-open');
+  if (!(await isClosed())) world.report('stays-open');
+}
+
+/** `client.state` cannot show this, because it is `closed` from the start of `close`. */
+function refusesCalls({ client }: App): Promise<boolean> {
+  return client.kv.get(APPROVAL_KEY).then(
+    () => false,
+    (error: unknown) => codeOf(error) === 'CLOSED',
+  );
+}
+
+async function keysByLease(world: World): Promise<readonly (readonly string[])[]> {
+  const { operator, product } = world;
+  const reads = (await leasesOf(world)).map((lease) =>
+    operator.admin.rpc.read(product.LeaseDefinition, 'leaseTimeToLive', { ...lease, keys: true }),
+  );
+  return (await Promise.all(reads)).map(({ response }) => response.keys.map(String));
 }
 
 async function pollUntil(world: World, isDone: () => boolean | Promise<boolean>): Promise<void> {

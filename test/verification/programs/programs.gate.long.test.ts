@@ -27,6 +27,8 @@ it.each([
   [671, 'a teardown ends a cron run beside the callback that has called close'],
   [759, 'a cron run finishes after its schedule has stopped in an outage'],
   [1974, 'a call from an outage times out just after the reconnect'],
+  [20405, 'a job awaits close in an outage, and the client stays open to record it'],
+  [21346, 'a partition worker stops at the end of an outage'],
 ])('seed %d passes, in which %s', async (seed) => {
   expect(await programs('--first', String(seed), '--seeds', '1')).toMatchObject({ code: 0 });
 });

@@ -23,7 +23,7 @@ export interface App {
   /** The services whose call has not settled. */
   readonly pending: Set<ServiceRun>;
   /** Closes the client, and starts a successor. */
-  readonly close: (timeout: number) => Promise<void>;
+  readonly close: (timeout: number, isInCallback?: boolean) => Promise<void>;
   readonly connectedAt: number;
   stoppedAt?: number;
   state: 'open' | 'closing' | 'closed' | 'killed';
