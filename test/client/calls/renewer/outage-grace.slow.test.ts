@@ -20,14 +20,14 @@ it('a renewal in the worker thread does not confirm a lock after an outage', { t
   onTestFinished(() => client.close());
   const lease = await client.lease.grant({ ttl: 5_000, outageGrace: 120_000 });
   const lock = await client.mutex('m').acquire({ lease });
-  await proxy.refuse();
+  proxy.reject();
   await expect.poll(() => lease.state, WAIT).toBe('atRisk');
 
   // The session cannot resume, so only the thread's renewals succeed.
   const resume = vi.spyOn(NodeSessionMember.prototype, 'find').mockRejectedValue(new QuorateError('TOO_MANY_REQUESTS'));
   onTestFinished(() => resume.mockRestore());
   const renewedAt = () => member.node.timedLease(leaseIdNumber(lease.id))?.renewedAt ?? 0;
-  await proxy.listen();
+  proxy.resume();
   for (let renewal = 0; renewal < 2; renewal += 1) await expect.poll(renewedAt, WAIT).toBeGreaterThan(renewedAt());
   expect(() => lock.assertHeld()).toThrow('LEASE_AT_RISK');
   resume.mockRestore();
