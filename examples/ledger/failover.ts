@@ -43,7 +43,7 @@ const report = await explore(
   { seeds: 100, startsAt, virtualGlobals: true, deploys: true, callFailures: true },
   scenario,
 );
-assert.ok(reports > 0 || report.seeds === 1, 'the nightly job never ran');
+assert.ok(reports > 0 || report.seeds === 1, 'the nightly job never ran'); // one seed may skip it
 assert.deepEqual(report.warnings, []);
 console.log(`passed, with ${report.locksLost} lost locks`);
 await database.end();

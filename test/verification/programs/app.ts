@@ -79,7 +79,7 @@ async function close(
       if (isIdle && !mayBeLate(app))
         for (const { ms } of timers) world.report('timer-after-close', undefined, `${ms} ms in ${app.name}`);
     },
-    mayStayOpenMs(isInCallback, timeout) + 1.5 * IDLE_MS,
+    Math.max(mayStayOpenMs(isInCallback, timeout), 1.5 * IDLE_MS),
   );
 }
 

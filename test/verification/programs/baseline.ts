@@ -12,19 +12,14 @@ import { isSame } from './world.js';
 const SCHEDULES = 6;
 
 const LOST_WORK = ['job-vanishes', 'healthy-job-dead', 'false-success', 'wrong-result'];
-/** For each harm, the violations that the contract accepts it to avoid. */
-const WORSE_THAN: Readonly<Record<string, readonly string[]>> = {
-  'takeover-ms': [...LOST_WORK, 'finished-work-repeats', 'beside-itself'],
-  'repeated-work': LOST_WORK,
-  'dead-letters': ['job-vanishes'],
-};
+/** The longest time that a client waits for its own earlier callback. */
+const EARLIER_CALLBACK_MS = 30_000;
 
 /** Returns the result on `product`, with only the findings in which it is worse than `baseline`. */
 export async function compare(product: Product, baseline: Product, plan: Plan): Promise<Result> {
   const [result, old] = [await runPlan(product, plan), await runPlan(baseline, plan)];
   let suspects = result.harms
-    .filter((harm) => !isPreferred(harm, result, old))
-    .map((harm) => ({ ...harm, before: amountIn(old, harm) }))
+    .map((harm) => ({ ...harm, before: amountIn(old, harm), tolerance: harm.tolerance + allowance(harm, result, old) }))
     .filter(isWorse);
   for (let schedule = 1; schedule < SCHEDULES && suspects.length > 0; schedule += 1) {
     // A service that closes the client affects the others.
@@ -54,16 +49,19 @@ export async function compare(product: Product, baseline: Product, plan: Plan): 
   };
 }
 
-/** Whether the contract's order of preference ranks `harm` above what the baseline has done to the same service. */
-function isPreferred(harm: Harm, result: Result, old: Result): boolean {
-  const violates = ({ findings }: Result): boolean =>
-    findings.some(
-      ({ check, service }) => service === harm.service && WORSE_THAN[harm.name]?.some((name) => check.startsWith(name)),
-    );
-  if (violates(old) && !violates(result)) return true;
-  // A dead letter has no takeover time.
+/** Returns the increase of `harm` that the contract's order of preference accepts, because the baseline does worse instead. */
+function allowance(harm: Harm, result: Result, old: Result): number {
+  const count = ({ findings }: Result, checks: readonly string[]): number =>
+    findings
+      .filter(({ check, service }) => service === harm.service && checks.some((name) => check.startsWith(name)))
+      .reduce((sum, finding) => sum + (finding.count ?? 1), 0);
+  const avoided = (...checks: readonly string[]): number => Math.max(0, count(old, checks) - count(result, checks));
+  if (harm.name === 'repeated-work') return avoided(...LOST_WORK);
+  if (harm.name !== 'takeover-ms') return 0;
+  // A job that the baseline has lost has no takeover time there.
   const dead = { ...harm, name: 'dead-letters' };
-  return harm.name === 'takeover-ms' && amountIn(old, dead) > amountIn(result, dead);
+  if (avoided('job-vanishes') > 0 || amountIn(old, dead) > amountIn(result, dead)) return Infinity;
+  return avoided('beside-itself') > 0 ? EARLIER_CALLBACK_MS : 0;
 }
 
 function amountIn({ harms }: Result, { service, name }: Harm): number {

@@ -12,7 +12,8 @@ const HANDLER_DELAY_MS = 1_500;
 export function registerCloser(world: World, { app, signals }: Call, { close }: Behavior): void {
   const shutDown = async (): Promise<void> => {
     if (!mayClose(world, app)) return;
-    await app.close(TIMEOUT_MS, true);
+    // The SDK cannot recognize a virtual timer in a stack trace, so that timer counts as the callback.
+    await app.close(TIMEOUT_MS, close !== 'signalHandler');
     app.isTornDown = true;
   };
   const handler = (): void => void shutDown();

@@ -2,6 +2,7 @@
  * The cases in which a check does not apply. Each quotes its section of docs/concepts/recipe-contract.md, and a test
  * compares the quotes with that page.
  */
+import type { LeaseTimeToLiveResponse } from '@quorate/proto/etcd/lease.js';
 import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
 import { type App, type Call, codeOf, OwnError, type World } from './world.js';
 
@@ -98,12 +99,14 @@ export function mayLeaveLease(app: App): boolean {
   return app.state !== 'open';
 }
 
-/** Contract, Giving up a lease: "It leaves a lease for one TTL, whose only key lists the partitions that it has given up." */
-export function mayOutliveClient(keysOfLease: readonly string[]): boolean {
-  return keysOfLease.length === 1 && keysOfLease.every((key) => /^partitions\/[^/]+\/departed\//.test(key));
+/** Contract, Giving up a lease: "The worker lists its partitions in a key on a new lease, which expires after one TTL." */
+export function mayOutliveClient({ plan, apps }: World, { keys, grantedTTL }: LeaseTimeToLiveResponse): boolean {
+  const isDeparture = ({ name, options }: Service): boolean =>
+    String(keys[0]).startsWith(`partitions/${name}/departed/`) && Number(grantedTTL) * 1_000 <= (options.ttl ?? 10_000);
+  return apps.length > 1 && plan.faults.length > 0 && keys.length === 1 && plan.services.some(isDeparture);
 }
 
-/** Contract, Stopping a callback: "The client can stay open for another `timeout` after the call has resolved." */
+/** Contract, Stopping a callback: "After `close` resolves, the client can stay open for its `timeout` plus 1 s, to record results." */
 export function mayStayOpenMs(isClosedInCallback: boolean, timeout: number): number {
-  return isClosedInCallback ? timeout : 0;
+  return isClosedInCallback ? timeout + 1_000 : 0;
 }

@@ -10,6 +10,8 @@ export interface Finding {
   /** The name of the service, unless the finding concerns a whole process or cluster. */
   readonly service: string | undefined;
   readonly detail: string;
+  /** How often the service has violated the check. Default: 1. */
+  count?: number;
 }
 
 /** One process of the application. */
@@ -124,10 +126,14 @@ export class World {
     return this.now >= this.calmAt;
   }
 
-  /** Records the first violation of a check by each service. */
+  /** Records the first violation of a check by each service, and counts the others. */
   report(check: string, service?: Service, detail = ''): void {
     const finding = { check, service: service?.name, detail };
-    if (this.findings.some((other) => isSame(finding, other))) return;
+    const first = this.findings.find((other) => isSame(finding, other));
+    if (first !== undefined) {
+      first.count = (first.count ?? 1) + 1;
+      return;
+    }
     this.findings.push(finding);
     this.cluster.note(`VIOLATION ${check} ${service?.name ?? ''} ${detail}`);
   }
