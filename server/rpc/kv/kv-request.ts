@@ -58,10 +58,7 @@ export const txnRequestShape: MessageShape = { 1: FLAT, 2: requestOpShape, 3: re
 requestOpShape[4] = txnRequestShape;
 
 export function putFrom(request: PutRequest): PutCommand {
-  return checkedPut(putFromWire(request));
-}
-
-export function checkedPut(command: PutCommand): PutCommand {
+  const command = putFromWire(request);
   throwIfRefused(checkPut(command));
   return command;
 }

@@ -8,7 +8,6 @@ type RequestCase = NonNullable<SizedRequest['request']['request']>['$case'];
 const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
   read: 'read',
   put: 'put',
-  plainPut: 'put',
   deleteRange: 'delete_range',
   txn: 'txn',
   compact: 'compact',

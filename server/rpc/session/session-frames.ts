@@ -10,11 +10,10 @@ import type { ClockReading } from '../../member/session-member.js';
 import { encodeBytes, encodeMessage, MalformedMessage } from '../framing/codec.js';
 import { txnRequestShape } from '../kv/kv-request.js';
 import { type PlainResponse, plainReplySize, writePlainReply } from './plain-response.js';
-import { type PlainPut, readPlainPuts } from './plain-puts.js';
 import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.js';
 
 export interface SizedRequest {
-  readonly request: Request | PlainPut;
+  readonly request: Request;
   /** The encoded size of the request. */
   readonly bytes: number;
   /** Set if the member has no room for the request, which may then lack its content. */
@@ -38,8 +37,6 @@ export const clientFrameShape: MessageShape = { 1: FLAT, 2: { 1: requestShape } 
 
 /** Decodes a client frame. Throws MalformedMessage, and the QuorateError of `readRequest`. */
 export function readClientFrame(bytes: Buffer, readRequest?: ReadRequest): DecodedClientFrame {
-  const puts = readRequest === undefined ? readPlainPuts(bytes) : undefined;
-  if (puts !== undefined) return { kind: 'requests', requests: puts.requests, settled: puts.settled };
   const frame = readFrame(bytes, readRequest);
   const fault = wireFault(bytes, clientFrameShape);
   if (fault !== undefined) throw new MalformedMessage(fault);

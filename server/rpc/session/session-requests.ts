@@ -21,7 +21,7 @@ import { isReadOnlyTxn } from '../../state/read-only-txn.js';
 import { acquireToWire, awaitToWire } from '../coordination/grant-response.js';
 import { acquireFrom, placeFrom, proclaimFrom, readKeysFrom, releaseFrom } from '../coordination/grant-request.js';
 import { headerToWire } from '../kv/kv-response.js';
-import { checkedPut, compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
+import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { withGrantValues } from './grant-values.js';
 import { type Content, rangeContent, small, timeToLiveContent, txnContent, writeContent } from './reply-content.js';
@@ -214,8 +214,6 @@ export class SessionRequests {
 
   #commandOf(operation: WriteRequest): SessionWrite {
     switch (operation?.$case) {
-      case 'plainPut':
-        return checkedPut(operation.value);
       case 'put':
         return putFrom(operation.value);
       case 'deleteRange':

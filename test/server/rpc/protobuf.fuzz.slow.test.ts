@@ -18,7 +18,7 @@ import { readWatchResponse } from '../../../client/wire/watch-wire.js';
 import { readPut as readLoggedPut } from '../../../server/node/codec/put-codec.js';
 import { decodeRenewal } from '../../../server/rpc/lease/renewal-codec.js';
 import { readAppendFrame } from '../../../server/rpc/peer/append-frame.js';
-import { readPlainPuts } from '../../../server/rpc/session/plain-puts.js';
+import { readClientFrame } from '../../../server/rpc/session/session-frames.js';
 import { decodeMessage, encodeMessage, MalformedMessage, type MessageType } from '../../../server/rpc/framing/codec.js';
 import { FLAT, type MessageShape } from '../../../server/rpc/framing/wire-check.js';
 import { decodeRevision } from '../../../server/storage/codec/revision-codec.js';
@@ -73,21 +73,14 @@ describe("the server's fast protobuf decoders match the generated code or fall b
     const request = { number: 1n, sequence: 300n, timeoutMs: 5_000, request: { $case: 'put', value: put } };
     const requests = [request, { ...request, traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01` }];
     const read = (input: Buffer): unknown => {
-      const puts = readPlainPuts(input);
-      return puts && { settled: puts.settled, requests: puts.requests.map((sized) => sized.request) };
+      const frame = attempt(() => readClientFrame(input), MalformedMessage);
+      if (frame instanceof Error || frame.kind !== 'requests') return undefined;
+      return { settled: frame.settled, requests: frame.requests.map((sized) => sized.request) };
     };
     return compare(
       encoded(ClientFrame, { frame: { $case: 'requests', value: { requests, settled: 7n } } }),
       read,
-      (input) => {
-        const { frame } = decodeMessage(ClientFrame, input);
-        if (frame?.$case !== 'requests') return frame;
-        const plain = frame.value.requests.map((sent) => ({
-          ...sent,
-          request: { $case: 'plainPut', value: { kind: sent.request?.$case, ...sent.request?.value } },
-        }));
-        return { ...frame.value, requests: plain };
-      },
+      (input) => decodeMessage(ClientFrame, input).frame?.value,
     );
   });
 
