@@ -11,8 +11,8 @@ import {
 import type { Outcome } from '../core/outcome.js';
 import type { Refusal } from '../core/session-ledger.js';
 import { ResponseReader } from './response-reader.js';
-import { MalformedMessage } from './byte-reader.js';
-import { decoded } from './generated-message.js';
+import { ByteReader, MalformedMessage } from './byte-reader.js';
+import { decoded, encoded } from './generated-message.js';
 import type { Revision } from '../core/ids.js';
 
 export interface Leadership {
@@ -50,7 +50,7 @@ const REPLIES_FRAME: ServerFrame = { kind: 'replies' };
 
 /** Decodes a frame, but only identifies a `replies` frame: read that with `eachReply`. Throws MalformedMessage. */
 export function serverFrame(bytes: Uint8Array): ServerFrame {
-  if (bytes[0] === REPLIES) return REPLIES_FRAME;
+  if (hasOnlyReplies(bytes)) return REPLIES_FRAME;
   const { frame } = decoded(GeneratedFrame, bytes);
   switch (frame?.$case) {
     case 'welcome': {
@@ -74,11 +74,19 @@ export function serverFrame(bytes: Uint8Array): ServerFrame {
       return { kind: 'leadership', leadership: leadershipOf(frame.value) };
     case 'goodbye':
       return { kind: 'goodbye', refusal: failureOf(frame.value.failure) };
-    // A reply frame gets here only if it does not start with the tag of `replies`. Ignore it like an unknown frame.
     case 'replies':
+      return REPLIES_FRAME;
     case undefined:
       return { kind: 'other' };
   }
+}
+
+/** Whether the frame has the usual encoding, with `replies` as its only field. */
+function hasOnlyReplies(bytes: Uint8Array): boolean {
+  if (bytes[0] !== REPLIES) return false;
+  const reader = new ByteReader(bytes);
+  reader.skip(reader.tag());
+  return reader.isAtEnd;
 }
 
 function leadershipOf(value: GeneratedLeadership | undefined): Leadership {
@@ -106,7 +114,8 @@ export function eachReply(
   namespaceLength: number,
   handle: (number: number, field: number, reader: ResponseReader) => void,
 ): { readonly timeMs: number; readonly leadMs: number } {
-  const reader = new ResponseReader(bytes, namespaceLength);
+  const usual = hasOnlyReplies(bytes) ? bytes : encoded(GeneratedFrame, decoded(GeneratedFrame, bytes));
+  const reader = new ResponseReader(usual, namespaceLength);
   const time = { timeMs: 0, leadMs: 0 };
   reader.tag();
   reader.enter();

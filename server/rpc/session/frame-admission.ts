@@ -1,5 +1,5 @@
 /** Reserves heap for the requests of a client frame before it decodes them. */
-import { BinaryReader } from '@bufbuild/protobuf/wire';
+import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { Request } from '@quorate/proto/quorate/v1/session.js';
 import { decodedBytes } from '../../lib/decoded-bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -75,11 +75,12 @@ export class FrameAdmission {
 }
 
 /** Decodes only the fields of a request that its failure needs. */
-function decodeRequestNumbers(bytes: Uint8Array): Request {
+export function decodeRequestNumbers(bytes: Uint8Array): Request {
   const request = Request.create();
   for (const reader = new BinaryReader(bytes); reader.pos < reader.len; ) {
     const [field, wireType] = reader.tag();
-    if (field === fields.number) request.number = BigInt(reader.uint64());
+    if (wireType !== WireType.Varint) reader.skip(wireType, field);
+    else if (field === fields.number) request.number = BigInt(reader.uint64());
     else if (field === fields.sequence) request.sequence = BigInt(reader.uint64());
     else reader.skip(wireType, field);
   }

@@ -2,7 +2,7 @@
  * Decodes and encodes the stream messages (frames) of session.proto. A frame holds a batch of requests. Decoding also
  * returns the size of each request, because the request size limit applies to each one.
  */
-import { BinaryReader } from '@bufbuild/protobuf/wire';
+import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { Open, Reply, Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
@@ -49,7 +49,8 @@ function readFrame(bytes: Buffer, readRequest: ReadRequest | undefined): Decoded
     let frame: DecodedClientFrame = { kind: 'unknown' };
     while (reader.pos < reader.len) {
       const [field, wireType] = reader.tag();
-      if (field === 1) frame = { kind: 'open', open: Open.decode(reader, reader.uint32()) };
+      if (wireType !== WireType.LengthDelimited) reader.skip(wireType);
+      else if (field === 1) frame = { kind: 'open', open: Open.decode(reader, reader.uint32()) };
       else if (field === 2) frame = readRequests(reader, reader.uint32(), readRequest);
       else reader.skip(wireType);
     }
@@ -66,11 +67,12 @@ function readRequests(reader: BinaryReader, length: number, readRequest: ReadReq
   let settled = 0n;
   while (reader.pos < end) {
     const [field, wireType] = reader.tag();
-    if (field === 1 && readRequest !== undefined) requests.push(readRequest(reader.bytes()));
-    else if (field === 1) {
+    const isRequest = field === 1 && wireType === WireType.LengthDelimited;
+    if (isRequest && readRequest !== undefined) requests.push(readRequest(reader.bytes()));
+    else if (isRequest) {
       const bytes = reader.uint32();
       requests.push({ request: Request.decode(reader, bytes), bytes });
-    } else if (field === 2) settled = BigInt(reader.uint64());
+    } else if (field === 2 && wireType === WireType.Varint) settled = BigInt(reader.uint64());
     else reader.skip(wireType);
   }
   return { kind: 'requests', requests, settled };
@@ -107,7 +109,6 @@ export function repliesFrame(replies: readonly FramedReply[], time: ClockReading
 /** Protobuf field numbers, in Reply, of the responses that can be too large to encode in one event loop iteration. */
 export const responseField = { range: 3, deleteRange: 5, txn: 6, leaseTimeToLive: 11 } as const;
 const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3, lead: 3 << 3 } as const;
-const LENGTH_DELIMITED = 2;
 const EMPTY = Buffer.alloc(0);
 
 const writer = new WireWriter();
@@ -129,7 +130,7 @@ export function largeReplyFrame(number: number, field: number, response: Buffer,
   writer.varintField(tag.replies, replies);
   writer.varintField(tag.reply, reply);
   if (number > 0) writer.varintField(tag.number, number);
-  writer.bytesField((field << 3) | LENGTH_DELIMITED, response);
+  writer.bytesField((field << 3) | WireType.LengthDelimited, response);
   writeTime(time);
   return writer.take();
 }

@@ -18,6 +18,7 @@ import { readWatchResponse } from '../../../client/wire/watch-wire.js';
 import { readPut as readLoggedPut } from '../../../server/node/codec/put-codec.js';
 import { decodeRenewal } from '../../../server/rpc/lease/renewal-codec.js';
 import { readAppendFrame } from '../../../server/rpc/peer/append-frame.js';
+import { decodeRequestNumbers } from '../../../server/rpc/session/frame-admission.js';
 import { readClientFrame } from '../../../server/rpc/session/session-frames.js';
 import { decodeMessage, encodeMessage, MalformedMessage, type MessageType } from '../../../server/rpc/framing/codec.js';
 import { FLAT, type MessageShape } from '../../../server/rpc/framing/wire-check.js';
@@ -281,6 +282,38 @@ describe("the client's protobuf decoders match the generated code or throw Malfo
       read,
       ({ frame }) => ({ numbers: frame?.$case === 'replies' ? frame.value.replies.map(({ number }) => number) : [] }),
     );
+  });
+});
+
+describe('session frames that fuzzing has found', () => {
+  test.each([
+    ['requests', '1000', { kind: 'unknown' }],
+    ['open', '0800', { kind: 'unknown' }],
+    ['a request', '12020800', { kind: 'requests', requests: [], settled: 0n }],
+    ['settled', '120412020a00', { kind: 'requests', requests: [], settled: 0n }],
+  ])('the server skips %s with the wrong wire type', (_, hex, frame) => {
+    expect(readClientFrame(Buffer.from(hex, 'hex'))).toEqual(frame);
+  });
+
+  test('the server skips a sequence with the wrong wire type in a request that it refuses', () => {
+    const request = Buffer.concat([Buffer.from('08071228', 'hex'), Buffer.alloc(40, 8)]);
+    expect(decodeRequestNumbers(request)).toMatchObject({ number: 7n, sequence: 0n });
+  });
+
+  const replies = [{ number: 7n, reply: { $case: 'put', value: { header } } }];
+  const frame = encoded(ServerFrame, { frame: { $case: 'replies', value: { replies } } });
+
+  test('the client reads replies that follow an unknown field', () => {
+    const input = Buffer.concat([Buffer.from('7801', 'hex'), frame]);
+    const numbers: number[] = [];
+    expect(serverFrame(input).kind).toBe('replies');
+    eachReply(input, 0, (number) => numbers.push(number));
+    expect(numbers).toEqual([7]);
+  });
+
+  test('the client uses the last of two frame types', () => {
+    const leadership = encoded(ServerFrame, { frame: { $case: 'leadership', value: {} } });
+    expect(serverFrame(Buffer.concat([frame, leadership])).kind).toBe('leadership');
   });
 });
 
