@@ -20,7 +20,7 @@ import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import { Assignment } from './assignment.js';
-import { hasMissingOwner } from './departures.js';
+import { Departures } from './departures.js';
 import { earlyLimits, inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
 import { planFor } from './partition-plan.js';
 import { isReserving, WorkerHistory } from './worker-history.js';
@@ -143,6 +143,7 @@ class PartitionWorker {
   #membership = { ids: '', changedAt: 0 };
   /** A TTL after this worker has joined. It then stops waiting for other workers to return from an outage. */
   #reservedUntil = 0;
+  #departures: Departures | undefined;
 
   constructor(worker: Worker, settings: Settings, body: Body, history: WorkerHistory) {
     this.#worker = worker;
@@ -181,7 +182,7 @@ class PartitionWorker {
   /** Makes at most one write. Returns the time until the next step, if that step is due even without a change. */
   async #step(copy: FollowedRange): Promise<number | undefined> {
     const { lease, deps } = this.#worker;
-    const { name, count, rebalanceDelay } = this.#settings;
+    const { name, rebalanceDelay } = this.#settings;
     const workers = this.#workersIn(copy);
     const owners = this.#takeOwners(copy);
     traceWork('partitions.owned', name, this.#owned.size);
@@ -192,14 +193,15 @@ class PartitionWorker {
         copy,
         released.map(({ partition }) => partition),
       );
-    const isReserved = isReserving(workers) && hasMissingOwner(copy, this.#prefix, owners, count);
-    const reservedMs = isReserved ? this.#reservedUntil - deps.clock.now() : 0;
+    const reservedMs = isReserving(workers) ? this.#reservedUntil - deps.clock.now() : 0;
     if (workers.get(lease.id)?.returning === true) return this.#recover(copy, workers, owners, reservedMs);
     if (reservedMs > 0) return reservedMs;
     const expected = workers.get(lease.id)?.expected;
+    this.#departures?.close();
     this.#history.endRecovery();
     this.#history.indexes = [...this.#owned.keys()];
     this.#history.workerCount = workers.size;
+    this.#history.revision = copy.revision;
     this.#history.expected = expected;
     if (rebalanceDelay === 0) return this.#rebalance(copy, workers, owners);
     const ids = [...workers.keys()].join();
@@ -216,7 +218,13 @@ class PartitionWorker {
     const indexes = this.#history.reclaimable(owners);
     if (indexes.length > 0) return this.#claim(copy, indexes.slice(0, BATCH_OPS));
     this.#history.revokeLostLeases();
-    if (reservedMs > 0 && this.#history.awaitsOthers(this.#worker.lease.id, workers)) return reservedMs;
+    if (reservedMs > 0 && this.#history.awaitsOthers(this.#worker.lease.id, workers)) {
+      // A restored cluster can be behind the revision that the worker saw last.
+      const after = Math.min(this.#history.revision, copy.revision);
+      const set = { prefix: this.#prefix, count: this.#settings.count };
+      this.#departures ??= new Departures(this.#worker, set, after, () => copy.changes.notify());
+      if (this.#departures.hasMissingOwner(owners)) return reservedMs;
+    }
     return this.#storeExpected(copy, this.#firstExpected(workers, owners));
   }
 

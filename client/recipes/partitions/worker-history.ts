@@ -20,6 +20,8 @@ export class WorkerHistory {
   indexes: readonly number[] = [];
   /** The number of workers that ran then, or 0 before the worker has joined. */
   workerCount = 0;
+  /** The revision of that state, or Infinity before the worker has joined. */
+  revision = Infinity;
   /** See `WorkerRecord.expected`. */
   expected: number | undefined;
   #lostLeases: readonly Lease[] = [];
@@ -33,7 +35,7 @@ export class WorkerHistory {
   /** Notifies the other workers if this one stops between the end of this period and the next `endRecovery`. */
   recoverAfter(worker: Worker, prefix: string): void {
     onAbort(worker.signal, () => {
-      if (worker.stopSignal.aborted || this.indexes.length === 0 || this.workerCount === 1) return;
+      if (worker.stopSignal.aborted || this.indexes.length === 0) return;
       this.#forgetStop ??= onAbort(worker.stopSignal, () => announceDeparture(worker, prefix, this.indexes));
     });
   }

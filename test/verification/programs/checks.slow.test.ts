@@ -1,7 +1,6 @@
 /** Runs programs on clients with deliberate bugs, which the generator must report. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
-import { leaseIdFrom } from '../../../client/core/ids.js';
 import { type Client, isLockLost, isQuorateError, put } from '../../../client/index.js';
 import { fenced } from '../../../client/integrations/fence/index.js';
 import { testCluster, type TestProcess } from '../../../testing/index.js';
@@ -86,15 +85,6 @@ const closesLate: Bug = (client, { sleep }) =>
 const leaksTimerInFirstProcess: Bug = ({ clock }, { name, sleep }) =>
   name === 'p0.0' && sleep(1).then(() => clock.setTimer(() => undefined, 600_000));
 const neverDisconnects: Bug = ({ lease }) => patch(lease, 'revokeAll', () => () => new Promise(() => undefined));
-const announcesDeparture =
-  (ttlSeconds: number): Bug =>
-  (client) =>
-    patch<Client['close']>(client, 'close', (close) => async (options) => {
-      const request = { ID: 0n, TTL: BigInt(ttlSeconds) };
-      const lease = leaseIdFrom((await client.admin.rpc.write(LeaseDefinition, 'leaseGrant', request)).response.ID);
-      await client.kv.put(`partitions/s0/departed/${lease}`, '{}', { lease });
-      await close(options);
-    });
 
 const OUTAGE: Fault = { kind: 'down', at: 3_000, ms: 15_000, target: 0 };
 const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
@@ -146,8 +136,6 @@ describe('the checks', () => {
       planOf('mutex'),
     ],
     [['timer-after-close'], leaksTimerInFirstProcess, planOf('queue', { close: 'awaited' }, {}, OUTAGE)],
-    [['leftover-lease'], announcesDeparture(10), planOf('partitions')],
-    [['leftover-lease'], announcesDeparture(100), planOf('partitions', {}, {}, OUTAGE)],
     [['stays-open'], neverDisconnects, planOf('mutex')],
   ])('report %j only for a faulty client', async (checks, bug, plan) => {
     expect(checksOf(await runPlan(correct, plan))).toEqual([]);

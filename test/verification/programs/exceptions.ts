@@ -2,7 +2,6 @@
  * The cases in which a check does not apply. Each quotes its section of docs/concepts/recipe-contract.md, and a test
  * compares the quotes with that page.
  */
-import type { LeaseTimeToLiveResponse } from '@quorate/proto/etcd/lease.js';
 import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
 import { type App, type Call, codeOf, OwnError, type World } from './world.js';
 
@@ -97,13 +96,6 @@ export function isFailureOfWork(call: Call, now: number): boolean {
 /** Contract, Giving up a lease: "The client retries the revocation until `client.close()`." */
 export function mayLeaveLease(app: App): boolean {
   return app.state !== 'open';
-}
-
-/** Contract, Giving up a lease: "The worker lists its partitions in a key on a new lease, which expires after one TTL." */
-export function mayOutliveClient({ plan, apps }: World, { keys, grantedTTL }: LeaseTimeToLiveResponse): boolean {
-  const isDeparture = ({ name, options }: Service): boolean =>
-    String(keys[0]).startsWith(`partitions/${name}/departed/`) && Number(grantedTTL) * 1_000 <= (options.ttl ?? 10_000);
-  return apps.length > 1 && plan.faults.length > 0 && keys.length === 1 && plan.services.some(isDeparture);
 }
 
 /** Contract, Stopping a callback: "After `close` resolves, the client can stay open for its `timeout` plus 1 s, to record results." */

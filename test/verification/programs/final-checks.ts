@@ -34,8 +34,7 @@ export async function checkShutdown(world: World): Promise<void> {
   for (const app of living) if (app.state === 'open') void app.process.run(() => void app.close(CLOSE_TIMEOUT_MS));
   await world.cluster.advance(CLOSE_TIMEOUT_MS + POLL_MS);
   const hasNoLease = async (): Promise<boolean> => (await world.cluster.advanceUntil(leasesOf(world))).length === 0;
-  if (mayLeaveLease || (await world.cluster.advanceUntil(hasOnlyAllowedLeases(world))))
-    await pollUntil(world, hasNoLease);
+  if (mayLeaveLease) await pollUntil(world, hasNoLease);
   if (!(await hasNoLease())) world.report('leftover-lease');
   for (const app of living) for (const service of app.pending) world.report('pending-after-close', service, app.name);
   const isClosed = async (): Promise<boolean> =>
@@ -50,14 +49,6 @@ function refusesCalls({ client }: App): Promise<boolean> {
     () => false,
     (error: unknown) => codeOf(error) === 'CLOSED',
   );
-}
-
-async function hasOnlyAllowedLeases(world: World): Promise<boolean> {
-  const { operator, product } = world;
-  const reads = (await leasesOf(world)).map((lease) =>
-    operator.admin.rpc.read(product.LeaseDefinition, 'leaseTimeToLive', { ...lease, keys: true }),
-  );
-  return (await Promise.all(reads)).every(({ response }) => allowed.mayOutliveClient(world, response));
 }
 
 async function pollUntil(world: World, isDone: () => boolean | Promise<boolean>): Promise<void> {

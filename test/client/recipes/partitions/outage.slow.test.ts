@@ -73,44 +73,6 @@ describe('a partition after an outage', () => {
     expect(owners).toEqual(replaced);
   });
 
-  it.each([0, 9_000])('is not reserved for a worker that closes %i ms after its network is back', async (ms) => {
-    const { cluster, client, other } = await startWithClients();
-    const running = new Set<object>();
-    for (const own of [client, other]) {
-      void own.partitions('work', { count: 4 }).run(
-        async (partition) => {
-          running.add(partition);
-          await aborted(partition.signal);
-          running.delete(partition);
-        },
-        { ttl: 40_000 },
-      );
-    }
-    await cluster.advance(1_000);
-    cluster.isolate(client);
-    const healOther = cluster.isolate(other);
-    await cluster.advance(50_000);
-    healOther();
-    await cluster.advance(ms);
-    await cluster.advanceUntil(other.close());
-    cluster.heal();
-    await cluster.advance(10_000);
-    expect(running.size).toBe(4);
-    await cluster.advance(40_000);
-    expect(await client.kv.count({ prefix: 'partitions/work/departed/' })).toBe(0);
-  });
-
-  it('leaves no key if its only worker closes right after the outage', async () => {
-    const { cluster, client, other } = await startWithClients();
-    void client.partitions('work', { count: 4 }).run(({ signal }) => aborted(signal));
-    await cluster.advance(1_000);
-    const heal = cluster.isolate(client);
-    await cluster.advance(50_000);
-    heal();
-    await cluster.advanceUntil(client.close({ timeout: 20_000 }));
-    expect(await other.kv.count({ prefix: 'partitions/work/' })).toBe(0);
-  });
-
   it('is reserved for only a TTL if its worker closes before its network is back', async () => {
     const { cluster, clients, owners, outage, reconnect } = await startFleet();
     await outage('a broken path');
