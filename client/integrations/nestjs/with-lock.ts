@@ -59,14 +59,14 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
     throw invalid('@WithLock needs a name, or a function that returns one', name);
   }
   checkOptions(DEFAULT_POLICY, '@WithLock', options, WITH_LOCK_OPTIONS, rejectAll);
-  const { timeout = TIMEOUT_MS, waitForRelease = true } = options;
+  const { timeout = TIMEOUT_MS } = options;
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
-  checkBoolean('waitForRelease', waitForRelease);
+  checkBoolean('waitForRelease', options.waitForRelease ?? true);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

@@ -177,7 +177,7 @@ export async function transact<Result>(
     rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
-  const { sharedBackoff = false } = options;
+  const sharedBackoff = options.sharedBackoff ?? false;
   checkBoolean('sharedBackoff', sharedBackoff);
   const { left, onRequired } = startDeadline(deps, options);
   const { clock } = deps;

@@ -488,6 +488,10 @@ describe('a misconfigured NestJS job', () => {
 });
 
 describe('the NestJS decorator @WithLock', () => {
+  it('accepts null for waitForRelease', () => {
+    expect(WithLock('a', { waitForRelease: null as never })).toBeTypeOf('function');
+  });
+
   @Injectable()
   class Accounts {
     @WithLock((account: string) => `accounts/${account}`)
