@@ -1,6 +1,6 @@
 /** The test cluster: creates its members and clients, and applies faults to them. api.ts documents each method. */
 import { loadServices } from '../client/admin/services.js';
-import { checkInteger, invalid } from '../client/core/numbers.js';
+import { checkBoolean, checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
 import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
 import { loadParser } from '../client/recipes/cron/rule-parser.js';
@@ -114,7 +114,7 @@ export class VirtualCluster implements TestCluster {
     const { members = 3, seed = 1, startsAt = new Date(WALL_START), stallTimeout = STALL_MS } = options;
     checkInteger('members', members, 1, MEMBERS_MAX);
     checkInteger('seed', seed, 0);
-    checkFlag('virtualGlobals', options.virtualGlobals);
+    checkBoolean('virtualGlobals', options.virtualGlobals);
     if (stallTimeout !== Infinity) checkInteger('stallTimeout', stallTimeout, 1, STALL_MS_MAX);
     if (!(startsAt?.getTime?.() >= 0)) throw invalid('startsAt must be a Date from 1970 on', startsAt);
     this.seed = seed;
@@ -466,10 +466,6 @@ export class VirtualCluster implements TestCluster {
 export function checkedSpan(name: string, ms: number): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= SPAN_MS_MAX) return ms;
   throw invalid(`${name} must be from 0 to ${SPAN_MS_MAX} ms`, ms);
-}
-
-export function checkFlag(name: string, value: unknown): void {
-  if (value !== undefined && typeof value !== 'boolean') throw invalid(`${name} must be true or false`, value);
 }
 
 function checkedPromise<Result>(work: PromiseLike<Result>): PromiseLike<Result> {

@@ -1,8 +1,8 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
-import { checkInteger, invalid } from '../client/core/numbers.js';
+import { checkBoolean, checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
 import type { ExploreOptions, ExploreReport, TestCluster } from './api.js';
-import { checkedSpan, checkFlag, TIME_LIMIT_MS } from './cluster.js';
+import { checkedSpan, TIME_LIMIT_MS } from './cluster.js';
 import { ScenarioError, TestClusterError } from './errors.js';
 import { Coverage } from './exploration/coverage.js';
 import {
@@ -106,7 +106,7 @@ function checkArguments(options: ExploreOptions, scenario: unknown): void {
   const { faults = [], timeLimit = TIME_LIMIT_MS, replay } = options;
   checkedSpan('timeLimit', timeLimit);
   for (const name of ['deploys', 'outages', 'callFailures', 'eventFaults', 'stepFaults', 'shrink'] as const)
-    checkFlag(name, options[name]);
+    checkBoolean(name, options[name]);
   if (!Array.isArray(faults) || !faults.every((kind) => FAULT_KINDS.includes(kind)))
     throw invalid(`faults must be a list of ${FAULT_KINDS.join(', ')}`, faults);
   if (replay !== undefined) checkReplay(replay);

@@ -16,7 +16,8 @@ export function checkInteger(name: string, value: unknown, min: number, max = Nu
   throw invalid(`${name} must be a whole number ${range}`, value);
 }
 
-export function checkBoolean(name: string, value: unknown): void {
+/** Checks an optional boolean. */
+export function checkBoolean(name: string, value: unknown = false): void {
   if (typeof value !== 'boolean') throw invalid(`${name} must be true or false`, value);
 }
 

@@ -39,18 +39,17 @@ export interface Welcome {
 
 export type ServerFrame =
   | { readonly kind: 'welcome'; readonly welcome: Welcome }
-  | { readonly kind: 'replies' }
+  | { readonly kind: 'replies'; readonly bytes: Uint8Array }
   | { readonly kind: 'leadership'; readonly leadership: Leadership }
   | { readonly kind: 'goodbye'; readonly refusal: Refusal }
   /** A frame type from a newer server release, which the client ignores. */
   | { readonly kind: 'other' };
 
 const REPLIES = 18;
-const REPLIES_FRAME: ServerFrame = { kind: 'replies' };
 
-/** Decodes a frame, but only identifies a `replies` frame: read that with `eachReply`. Throws MalformedMessage. */
+/** Decodes a frame, but only identifies a `replies` frame: pass its `bytes` to `eachReply`. Throws MalformedMessage. */
 export function serverFrame(bytes: Uint8Array): ServerFrame {
-  if (hasOnlyReplies(bytes)) return REPLIES_FRAME;
+  if (hasOnlyReplies(bytes)) return { kind: 'replies', bytes };
   const { frame } = decoded(GeneratedFrame, bytes);
   switch (frame?.$case) {
     case 'welcome': {
@@ -75,7 +74,7 @@ export function serverFrame(bytes: Uint8Array): ServerFrame {
     case 'goodbye':
       return { kind: 'goodbye', refusal: failureOf(frame.value.failure) };
     case 'replies':
-      return REPLIES_FRAME;
+      return { kind: 'replies', bytes: encoded(GeneratedFrame, { frame }) };
     case undefined:
       return { kind: 'other' };
   }
@@ -114,8 +113,7 @@ export function eachReply(
   namespaceLength: number,
   handle: (number: number, field: number, reader: ResponseReader) => void,
 ): { readonly timeMs: number; readonly leadMs: number } {
-  const usual = hasOnlyReplies(bytes) ? bytes : encoded(GeneratedFrame, decoded(GeneratedFrame, bytes));
-  const reader = new ResponseReader(usual, namespaceLength);
+  const reader = new ResponseReader(bytes, namespaceLength);
   const time = { timeMs: 0, leadMs: 0 };
   reader.tag();
   reader.enter();

@@ -1,8 +1,8 @@
 /** The `replay` option of `explore`: its validation, its plan, and its text in a failure message. */
-import { checkInteger, invalid } from '../../client/core/numbers.js';
+import { checkBoolean, checkInteger, invalid } from '../../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../client/core/option-names.js';
 import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
-import { checkedSpan, checkFlag } from '../cluster.js';
+import { checkedSpan } from '../cluster.js';
 import { nameOf } from '../steps/process-steps.js';
 import { FAULT_KINDS, type PlannedFault, toPublic } from './faults.js';
 import type { ClientStep, FaultPlan } from './injector.js';
@@ -100,7 +100,7 @@ function checkFault(fault: Fault): void {
   if (!FAULT_KINDS.includes(kind)) throw invalid(`a fault's kind must be one of ${FAULT_KINDS.join(', ')}`, kind);
   if (!Array.isArray(targets) || targets.length === 0 || targets.some((name) => typeof name !== 'string'))
     throw invalid("a fault's targets must be a list of names", targets);
-  checkFlag("a fault's outage", outage);
+  checkBoolean("a fault's outage", outage);
   if (outage === true && kind !== 'crashMember' && kind !== 'partition')
     throw invalid('the kind of an outage must be crashMember or partition', kind);
   if (kind !== 'partition' && outage !== true && targets.length > 1)

@@ -74,7 +74,7 @@ export class Exchange implements LinkReader {
     const frame = serverFrame(bytes);
     switch (frame.kind) {
       case 'replies':
-        return this.#handler.onReplies(bytes);
+        return this.#handler.onReplies(frame.bytes);
       case 'welcome':
         if (this.#welcome !== undefined) return;
         this.#update(frame.welcome);
@@ -98,8 +98,9 @@ export class Exchange implements LinkReader {
     const closed = new Promise<void>((resolve) => {
       this.link.reader = {
         onMessage(bytes) {
-          if (serverFrame(bytes).kind !== 'replies') return;
-          eachReply(bytes, 0, (replied, field, reader) =>
+          const frame = serverFrame(bytes);
+          if (frame.kind !== 'replies') return;
+          eachReply(frame.bytes, 0, (replied, field, reader) =>
             replied === number ? resolve() : onReply(replied, field, reader),
           );
         },

@@ -1,8 +1,8 @@
 /** Collects the metrics of session requests, by kind of request. */
+import type { Request } from '@quorate/proto/quorate/v1/session.js';
 import type { MethodStats, CallStats } from '../../stats/call-stats.js';
-import type { SizedRequest } from './session-frames.js';
 
-type RequestCase = NonNullable<SizedRequest['request']['request']>['$case'];
+type RequestCase = NonNullable<Request['request']>['$case'];
 
 /** The metric label of each kind of request: its field name in session.proto. */
 const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {

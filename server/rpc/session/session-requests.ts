@@ -1,7 +1,7 @@
 /** Executes individual session requests: validates and converts each one, calls the member, and converts the result. */
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type GrantAwaitRequest, GrantAwaitResponse } from '@quorate/proto/quorate/v1/coordination.js';
-import type { Read } from '@quorate/proto/quorate/v1/session.js';
+import type { Read, Request } from '@quorate/proto/quorate/v1/session.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
@@ -40,7 +40,7 @@ export type Writer = Pick<Stamp, 'session' | 'settled'>;
 
 /** A request that takes a sequence number. A kind that this release does not know (undefined) counts as a write. */
 type WriteRequest = Exclude<
-  SizedRequest['request']['request'],
+  Request['request'],
   { $case: 'read' | 'leaseKeepAlive' | 'leaseTimeToLive' | 'grantAwait' }
 >;
 

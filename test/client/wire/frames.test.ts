@@ -150,7 +150,7 @@ describe("the decoder of response frames on the SDK's session stream", () => {
         ],
       },
     });
-    expect(serverFrame(bytes)).toEqual({ kind: 'replies' });
+    expect(serverFrame(bytes)).toEqual({ kind: 'replies', bytes });
     expect(replies(bytes)).toEqual([
       [5, { revision: 9 }],
       [2 ** 40, 'x', 10],

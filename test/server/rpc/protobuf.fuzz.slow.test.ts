@@ -266,8 +266,9 @@ describe("the client's protobuf decoders match the generated code or throw Malfo
     ];
     const read = (input: Buffer): object => {
       const numbers: number[] = [];
-      if (serverFrame(input).kind === 'replies') {
-        eachReply(input, 0, (number, field, reader) => {
+      const frame = serverFrame(input);
+      if (frame.kind === 'replies') {
+        eachReply(frame.bytes, 0, (number, field, reader) => {
           numbers.push(number);
           // The generated code skips an unknown field, so its content may be anything.
           attempt(() => (field === FAILURE_FIELD ? readFailure(reader) : readRange(reader)), MalformedResponse);
@@ -306,8 +307,8 @@ describe('session frames that fuzzing has found', () => {
   test('the client reads replies that follow an unknown field', () => {
     const input = Buffer.concat([Buffer.from('7801', 'hex'), frame]);
     const numbers: number[] = [];
-    expect(serverFrame(input).kind).toBe('replies');
-    eachReply(input, 0, (number) => numbers.push(number));
+    const read = serverFrame(input);
+    if (read.kind === 'replies') eachReply(read.bytes, 0, (number) => numbers.push(number));
     expect(numbers).toEqual([7]);
   });
 
