@@ -8,7 +8,7 @@ const RECONNECT_MS = 9_000;
 
 async function start() {
   const { cluster, client, other } = await startWithClients();
-  const operator = await cluster.connect('operator');
+  const operator = await cluster.connect('operator', { namespace: 'app/' });
   const running = new Set<object>();
   const join = async (...clients: Client[]) => {
     for (const own of clients) {
@@ -76,14 +76,14 @@ describe('a partition worker that closes after an outage', () => {
   });
 
   it('does not end the reservation of the next outage', async () => {
-    const { cluster, client, other, operator, running, join, loseLeases } = await start();
-    await join(client, operator);
-    cluster.isolate(operator);
-    await loseLeases();
+    const { cluster, client, other, running, join, loseLeases } = await start();
+    const first = await cluster.connect('first', { namespace: 'app/' });
+    await join(first);
+    cluster.isolate(first);
+    await cluster.advance(TTL_MS + 10_000);
     cluster.heal();
-    await cluster.advanceUntil(operator.close());
-    await cluster.advance(RECONNECT_MS);
-    await join(other);
+    await cluster.advanceUntil(first.close());
+    await join(client, other);
     (await loseLeases()).healClient();
     await cluster.advance(RECONNECT_MS);
     expect(running.size).toBe(2);
