@@ -1,25 +1,30 @@
 /**
  * Ends the reservation for a worker that stops while the workers return from an outage. That worker may have no key whose
- * deletion the others could see, so it writes its former partitions to `partitions/NAME/departed/LEASE` and removes the
- * key at once. The waiting worker reads the write from the history. After any failure, the reservation lasts its TTL.
+ * deletion the others could see, so it writes its lease IDs to `partitions/NAME/departed/LEASE` and removes the key at
+ * once. The waiting worker reads that write, and the last owner of each partition, from the history. After any failure,
+ * the reservation lasts its TTL.
  */
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { put } from '../../api/txn.js';
 import type { Watch } from '../../api/watch.js';
-import { revision } from '../../core/ids.js';
+import { type LeaseId, revision } from '../../core/ids.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { leaseGrant, leaseRevoke, randomLeaseId } from '../../wire/lease-wire.js';
+import type { WatchEvent } from '../../wire/watch-wire.js';
+import type { RangeMirror } from '../runtime/range-mirror.js';
 import type { WorkDeps, Worker } from '../runtime/worker.js';
 
 const DEPARTED = 'departed/';
+/** Beyond this many leases, further departures are ignored. */
+const DEPARTED_LEASES_MAX = 100_000;
 
-/** Gives up `indexes`, in the one round trip that the worker has to revoke its lease. */
-export function announceDeparture({ deps, lease }: Worker, prefix: string, indexes: readonly number[]): void {
+/** Gives up the partitions of `leases`, in the one round trip that the worker has to revoke its lease. */
+export function announceDeparture({ deps, lease }: Worker, prefix: string, leases: readonly LeaseId[]): void {
   // etcd could apply the three writes in any order.
   if (!deps.isExactlyOnce()) return;
   // The lease removes the key even if the last write is lost.
   const id = randomLeaseId(deps.random);
-  const write = put(`${prefix}${DEPARTED}${lease.id}`, JSON.stringify({ indexes }), { lease: id });
+  const write = put(`${prefix}${DEPARTED}${lease.id}`, JSON.stringify({ leases }), { lease: id });
   const options = { timeout: Math.min(deps.timeoutMs, lease.ttlMs) };
   Promise.all([
     deps.caller.call(leaseGrant(lease.ttlMs, id), options),
@@ -28,21 +33,32 @@ export function announceDeparture({ deps, lease }: Worker, prefix: string, index
   ]).catch((error: unknown) => logFailure(deps, error));
 }
 
-/** Follows the departures after the revision `after`, until `close` or the end of the worker's period. */
+interface DeparturesSpec {
+  readonly prefix: string;
+  readonly ownerKeys: readonly string[];
+  /** A revision from before the outage. */
+  readonly after: number;
+  readonly onChange: () => void;
+}
+
+/** Follows the departures from a partition set, until `close` or the end of the worker's period. */
 export class Departures {
-  /** The partitions that no stopped worker has given up. */
-  readonly #awaited: Set<unknown>;
+  readonly #prefix: string;
+  /** The last lease of each owner key, if the history shows it. */
+  readonly #formerOwners: Map<string, LeaseId | undefined>;
+  readonly #departed = new Set<unknown>();
   readonly #watch: Watch;
 
-  constructor({ deps, signal }: Worker, set: { prefix: string; count: number }, after: number, onChange: () => void) {
-    this.#awaited = new Set(Array(set.count).keys());
-    this.#watch = deps.watch({ prefix: set.prefix + DEPARTED }, { from: revision(after + 1), signal });
+  constructor({ deps, signal }: Worker, { prefix, ownerKeys, after, onChange }: DeparturesSpec) {
+    this.#prefix = prefix;
+    this.#formerOwners = new Map(ownerKeys.map((key) => [key, undefined]));
+    this.#watch = deps.watch({ prefix }, { from: revision(after + 1), prevKv: true, signal });
     this.#read(onChange).catch((error: unknown) => logFailure(deps, error));
   }
 
-  /** Returns whether any free partition has a former owner that may still return. */
-  hasMissingOwner(owners: ReadonlyMap<unknown, unknown>): boolean {
-    return [...this.#awaited].some((index) => !owners.has(index));
+  /** Returns whether any partition that is free in `copy` has a former owner that may still return. */
+  hasMissingOwner(copy: RangeMirror): boolean {
+    return [...this.#formerOwners].some(([key, lease]) => !copy.keys.has(key) && !this.#departed.has(lease));
   }
 
   close(): void {
@@ -52,10 +68,18 @@ export class Departures {
   async #read(onChange: () => void): Promise<void> {
     for await (const batch of this.#watch) {
       if (batch.kind !== 'events') continue;
-      const texts = batch.events.flatMap((event) => (event.kind === 'put' ? event.kv.text() : []));
-      for (const index of texts.flatMap((text) => parseJsonObject(text)['indexes'])) this.#awaited.delete(index);
+      for (const event of batch.events) this.#record(event);
       onChange();
     }
+  }
+
+  #record(event: WatchEvent): void {
+    const { key } = event.kind === 'put' ? event.kv : event;
+    if (this.#formerOwners.has(key)) this.#formerOwners.set(key, (event.kind === 'put' ? event.kv : event.prev)?.lease);
+    if (event.kind !== 'put' || !key.startsWith(DEPARTED, this.#prefix.length)) return;
+    const { leases } = parseJsonObject(event.kv.text());
+    if (Array.isArray(leases) && this.#departed.size < DEPARTED_LEASES_MAX)
+      for (const lease of leases) this.#departed.add(lease);
   }
 }
 

@@ -219,11 +219,14 @@ class PartitionWorker {
     if (indexes.length > 0) return this.#claim(copy, indexes.slice(0, BATCH_OPS));
     this.#history.revokeLostLeases();
     if (reservedMs > 0 && this.#history.awaitsOthers(this.#worker.lease.id, workers)) {
-      // A restored cluster can be behind the revision that the worker saw last.
-      const after = Math.min(this.#history.revision, copy.revision);
-      const set = { prefix: this.#prefix, count: this.#settings.count };
-      this.#departures ??= new Departures(this.#worker, set, after, () => copy.changes.notify());
-      if (this.#departures.hasMissingOwner(owners)) return reservedMs;
+      this.#departures ??= new Departures(this.#worker, {
+        prefix: this.#prefix,
+        ownerKeys: this.#keys,
+        // A restored cluster can be behind the revision that the worker saw last.
+        after: Math.min(this.#history.revision, copy.revision),
+        onChange: () => copy.changes.notify(),
+      });
+      if (this.#departures.hasMissingOwner(copy)) return reservedMs;
     }
     return this.#storeExpected(copy, this.#firstExpected(workers, owners));
   }

@@ -25,6 +25,8 @@ export class WorkerHistory {
   /** See `WorkerRecord.expected`. */
   expected: number | undefined;
   #lostLeases: readonly Lease[] = [];
+  /** The worker's latest leases, including revoked ones. */
+  #leases: readonly LeaseId[] = [];
   #forgetStop: (() => void) | undefined;
 
   /** The lost leases that may still have keys. */
@@ -34,9 +36,10 @@ export class WorkerHistory {
 
   /** Notifies the other workers if this one stops between the end of this period and the next `endRecovery`. */
   recoverAfter(worker: Worker, prefix: string): void {
+    this.#leases = [...this.#leases.slice(-LOST_LEASES_MAX), worker.lease.id];
     onAbort(worker.signal, () => {
       if (worker.stopSignal.aborted || this.indexes.length === 0) return;
-      this.#forgetStop ??= onAbort(worker.stopSignal, () => announceDeparture(worker, prefix, this.indexes));
+      this.#forgetStop ??= onAbort(worker.stopSignal, () => announceDeparture(worker, prefix, this.#leases));
     });
   }
 

@@ -60,12 +60,12 @@ describe('a partition worker that closes after an outage', () => {
   it.each([
     ['before', 4],
     ['after', 2],
-  ])('costs at most a TTL if the history is compacted %s it closes', async (when, runningEarly) => {
+  ])('costs at most a TTL if the history is compacted %s the outage', async (when, runningEarly) => {
     const { cluster, client, other, operator, running, join, loseLeases } = await start();
     const compact = async () => operator.kv.compact((await operator.kv.put('unrelated', '')).revision);
     await join(client, other);
+    if (when === 'before') await compact().then(compact);
     (await loseLeases()).healOther();
-    if (when === 'before') await compact();
     await cluster.advanceUntil(other.close());
     if (when === 'after') await compact();
     cluster.heal();
@@ -75,16 +75,16 @@ describe('a partition worker that closes after an outage', () => {
     expect(running.size).toBe(4);
   });
 
-  it('does not end the reservation of the next outage', async () => {
+  it('does not give up the partitions that another worker has owned since', async () => {
     const { cluster, client, other, running, join, loseLeases } = await start();
     const first = await cluster.connect('first', { namespace: 'app/' });
     await join(first);
-    cluster.isolate(first);
+    const healFirst = cluster.isolate(first);
     await cluster.advance(TTL_MS + 10_000);
-    cluster.heal();
-    await cluster.advanceUntil(first.close());
     await join(client, other);
     (await loseLeases()).healClient();
+    healFirst();
+    await cluster.advanceUntil(first.close());
     await cluster.advance(RECONNECT_MS);
     expect(running.size).toBe(2);
   });
