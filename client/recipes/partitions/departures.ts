@@ -1,7 +1,7 @@
 /**
  * Ends the reservation for a worker that stops while the workers return from an outage. That worker may have no key whose
  * deletion the others could see, so it writes its lease IDs to `partitions/NAME/departed/LEASE` and removes the key at
- * once. The waiting worker reads that write, and the last owner of each partition, from the history. After any failure,
+ * once. The waiting worker reads that write, and the owners of each partition, from the history. After any failure,
  * the reservation lasts its TTL.
  */
 import { parseJsonObject } from '#common/recipes/fields.js';
@@ -44,21 +44,27 @@ interface DeparturesSpec {
 /** Follows the departures from a partition set, until `close` or the end of the worker's period. */
 export class Departures {
   readonly #prefix: string;
-  /** The last lease of each owner key, if the history shows it. */
-  readonly #formerOwners: Map<string, LeaseId | undefined>;
+  /** The first and last lease of each owner key since `after`. A returning worker can reclaim a partition of its successor. */
+  readonly #formerOwners: Map<string, { first?: LeaseId | undefined; last?: LeaseId | undefined }>;
   readonly #departed = new Set<unknown>();
   readonly #watch: Watch;
+  #revision: number;
 
   constructor({ deps, signal }: Worker, { prefix, ownerKeys, after, onChange }: DeparturesSpec) {
     this.#prefix = prefix;
-    this.#formerOwners = new Map(ownerKeys.map((key) => [key, undefined]));
+    this.#revision = after;
+    this.#formerOwners = new Map(ownerKeys.map((key) => [key, {}]));
     this.#watch = deps.watch({ prefix }, { from: revision(after + 1), prevKv: true, signal });
     this.#read(onChange).catch((error: unknown) => logFailure(deps, error));
   }
 
-  /** Returns whether any partition that is free in `copy` has a former owner that may still return. */
-  hasMissingOwner(copy: RangeMirror): boolean {
-    return [...this.#formerOwners].some(([key, lease]) => !copy.keys.has(key) && !this.#departed.has(lease));
+  /** Returns whether `copy` has free partitions, and only stopped workers have owned them. */
+  endsReservation(copy: RangeMirror): boolean {
+    const isBehind = [...copy.keys.values()].some(({ modRevision }) => modRevision > this.#revision);
+    const leases = [...this.#formerOwners].flatMap(([key, { first, last }]) =>
+      copy.keys.has(key) ? [] : [first, last],
+    );
+    return !isBehind && leases.length > 0 && leases.every((lease) => this.#departed.has(lease));
   }
 
   close(): void {
@@ -69,13 +75,18 @@ export class Departures {
     for await (const batch of this.#watch) {
       if (batch.kind !== 'events') continue;
       for (const event of batch.events) this.#record(event);
+      this.#revision = batch.revision;
       onChange();
     }
   }
 
   #record(event: WatchEvent): void {
     const { key } = event.kind === 'put' ? event.kv : event;
-    if (this.#formerOwners.has(key)) this.#formerOwners.set(key, (event.kind === 'put' ? event.kv : event.prev)?.lease);
+    const owners = this.#formerOwners.get(key);
+    if (owners !== undefined) {
+      owners.last = (event.kind === 'put' ? event.kv : event.prev)?.lease;
+      owners.first ??= owners.last;
+    }
     if (event.kind !== 'put' || !key.startsWith(DEPARTED, this.#prefix.length)) return;
     const { leases } = parseJsonObject(event.kv.text());
     if (Array.isArray(leases) && this.#departed.size < DEPARTED_LEASES_MAX)

@@ -219,6 +219,8 @@ class PartitionWorker {
     if (indexes.length > 0) return this.#claim(copy, indexes.slice(0, BATCH_OPS));
     this.#history.revokeLostLeases();
     if (reservedMs > 0 && this.#history.awaitsOthers(this.#worker.lease.id, workers)) {
+      // The partitions of a stopped worker wait for its replacement.
+      if (this.#settings.rebalanceDelay > 0) return reservedMs;
       this.#departures ??= new Departures(this.#worker, {
         prefix: this.#prefix,
         ownerKeys: this.#keys,
@@ -226,7 +228,7 @@ class PartitionWorker {
         after: Math.min(this.#history.revision, copy.revision),
         onChange: () => copy.changes.notify(),
       });
-      if (this.#departures.hasMissingOwner(copy)) return reservedMs;
+      if (!this.#departures.endsReservation(copy)) return reservedMs;
     }
     return this.#storeExpected(copy, this.#firstExpected(workers, owners));
   }

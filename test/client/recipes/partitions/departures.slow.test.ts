@@ -6,13 +6,13 @@ import { aborted, startWithClients } from '../../fixture.js';
 const TTL_MS = 40_000;
 const RECONNECT_MS = 9_000;
 
-async function start() {
+async function start(rebalanceDelay = 0) {
   const { cluster, client, other } = await startWithClients();
   const operator = await cluster.connect('operator', { namespace: 'app/' });
   const running = new Set<object>();
   const join = async (...clients: Client[]) => {
     for (const own of clients) {
-      void own.partitions('work', { count: 4 }).run(
+      void own.partitions('work', { count: 4, rebalanceDelay }).run(
         async (partition) => {
           running.add(partition);
           await aborted(partition.signal);
@@ -75,15 +75,48 @@ describe('a partition worker that closes after an outage', () => {
     expect(running.size).toBe(4);
   });
 
-  it('does not give up the partitions that another worker has owned since', async () => {
-    const { cluster, client, other, running, join, loseLeases } = await start();
+  it('leaves its partitions to its replacement, with a rebalanceDelay', async () => {
+    const { cluster, client, other, operator, running, join, loseLeases } = await start(5_000);
+    await join(client, other);
+    await cluster.advance(20_000);
+    await loseLeases();
+    cluster.heal();
+    await cluster.advanceUntil(other.close());
+    await cluster.advance(RECONNECT_MS);
+    expect(running.size).toBe(2);
+    await join(operator);
+    expect(running.size).toBe(4);
+  });
+
+  it('does not end the reservation of a later owner, however long the history is', async () => {
+    const { cluster, client, other, operator, running, join, loseLeases } = await start();
+    await join(client, other);
+    const { healClient, healOther } = await loseLeases();
+    healOther();
+    await cluster.advanceUntil(other.close());
+    for (let write = 0; write < 8; write += 1) await operator.kv.put('partitions/work/filler', 'x'.repeat(500_000));
+    await operator.kv.delete('partitions/work/filler');
+    await join(operator);
+    cluster.isolate(operator);
+    await cluster.advance(TTL_MS + 10_000);
+    healClient();
+    await cluster.advance(RECONNECT_MS);
+    expect(running.size).toBe(2);
+  });
+
+  it.each([0, RECONNECT_MS])('does not give up the partitions of its successor, %i ms after its return', async (ms) => {
+    const { cluster, client, other, operator, running, join, loseLeases } = await start();
     const first = await cluster.connect('first', { namespace: 'app/' });
-    await join(first);
+    await join(first, client);
     const healFirst = cluster.isolate(first);
     await cluster.advance(TTL_MS + 10_000);
-    await join(client, other);
-    (await loseLeases()).healClient();
+    await join(other, operator);
+    cluster.isolate(operator);
+    const { healClient } = await loseLeases();
+    healClient();
+    await cluster.advance(RECONNECT_MS);
     healFirst();
+    await cluster.advance(ms);
     await cluster.advanceUntil(first.close());
     await cluster.advance(RECONNECT_MS);
     expect(running.size).toBe(2);
