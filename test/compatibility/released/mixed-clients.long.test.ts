@@ -15,6 +15,7 @@ const COMMITS = {
   '0.5.0': '260883ee',
   '0.6.0': '1e92becd',
   '0.7.0': '35c4e74e',
+  '0.8.0': '7f2a11ac',
 } as const;
 type Old = keyof typeof COMMITS;
 type Version = Old | 'current';

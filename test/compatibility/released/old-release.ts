@@ -28,6 +28,7 @@ export const RELEASES = [
   '260883ee',
   '1e92becd',
   '35c4e74e',
+  '7f2a11ac',
 ] as const;
 export type Release = (typeof RELEASES)[number];
 

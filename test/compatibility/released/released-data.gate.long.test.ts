@@ -136,7 +136,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       return content;
     }
 
-    async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read'): Promise<void> {
+    async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read' | 'recovered'): Promise<void> {
       const endpoints = specs.map(({ endpoint }) => endpoint);
       expect(await runReleasedProgram(endpoints, mode, release)).toContain(`program of ${release}: ${mode} holds`);
     }
@@ -166,7 +166,8 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         expect(content).toMatchObject({ keys, kvsSha256 });
         expect(content.revision).toBeGreaterThanOrEqual(revision);
       }
-      await runProgram(specs, 'read');
+      // After a restore, the feed of this release's program starts with a snapshot.
+      await runProgram(specs, release === '7f2a11ac' ? 'recovered' : 'read');
     });
 
     const ifRecorded = (archive: string) => (existsSync(releasedFile(release, `${archive}.tgz`)) ? [archive] : []);

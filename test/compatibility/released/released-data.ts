@@ -26,6 +26,7 @@ const PEER_PORTS: Readonly<Record<Release, number>> = {
   '260883ee': 31_710,
   '1e92becd': 31_810,
   '35c4e74e': 31_910,
+  '7f2a11ac': 32_010,
 };
 
 /** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */
@@ -98,17 +99,19 @@ export async function recordedStore(archive: string): Promise<RecordedStore> {
   };
 }
 
+/** The releases whose program keeps its lock after it has printed its line in the mode `write`, and never exits. */
+const ENDLESS_WRITERS: readonly Release[] = ['35c4e74e', '7f2a11ac'];
+
 /** Runs a release's sample program, unchanged, with the current client. Returns the line that it prints. */
 export async function runReleasedProgram(
   endpoints: readonly string[],
-  mode: 'write' | 'read' | 'both',
+  mode: 'write' | 'read' | 'both' | 'recovered' | 'fence',
   release: Release = 'ab26b6b',
 ): Promise<string> {
   const running = run(process.execPath, [releasedFile(release, 'program.mjs'), endpoints.join(','), mode], {
     cwd: repository,
   });
-  if (release === '35c4e74e' && mode === 'write') {
-    // This writer keeps its lock after it has printed the line, and never exits.
+  if (mode === 'write' && ENDLESS_WRITERS.includes(release)) {
     running.child.stdout?.once('data', () => running.child.kill('SIGKILL'));
   }
   const { stdout } = await running.catch((error: { stdout: string }) => {

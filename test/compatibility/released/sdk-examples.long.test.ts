@@ -15,6 +15,7 @@ const EXAMPLES_MIN: Readonly<Record<Release, number>> = {
   '260883ee': 6,
   '1e92becd': 1,
   '35c4e74e': 4,
+  '7f2a11ac': 13,
 };
 
 async function examplesOf(release: Release): Promise<readonly DocBlock[]> {
