@@ -102,6 +102,11 @@ export interface ClientStats extends Omit<CallerStats, 'dropped'> {
   readonly leases: number;
   /** The smallest remaining TTL of any lease when its keepalive response arrived. Infinity until the first response. */
   readonly leaseMarginMsMin: number;
+  /**
+   * Number of callbacks that still run after they have stalled or lost their ownership, and so keep this process out of
+   * their work. Always set; optional so that older fakes compile.
+   */
+  readonly abandonedCallbacks?: number;
   /** Number of open watches. */
   readonly watches: number;
 }
@@ -423,7 +428,8 @@ export class Client implements AsyncDisposable {
   /** Returns the client's counters since `connect`, and the current numbers of requests, leases and watches. */
   stats(): Readonly<ClientStats> {
     const { count: leases, marginMsMin: leaseMarginMsMin } = this.lease;
-    return { ...this.#deps.stats(), leases, leaseMarginMsMin, watches: this.#watches.size };
+    const abandonedCallbacks = this.#tasks.abandoned.count;
+    return { ...this.#deps.stats(), leases, leaseMarginMsMin, abandonedCallbacks, watches: this.#watches.size };
   }
 
   /**

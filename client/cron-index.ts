@@ -11,7 +11,15 @@ export type { CronRun } from './recipes/cron/run.js';
 export interface ClusterCronOptions
   extends Pick<
     CronOptions,
-    'timezone' | 'overlap' | 'startWithin' | 'keep' | 'stopTimeout' | 'jobTimeout' | 'ttl' | 'outageGrace'
+    | 'timezone'
+    | 'overlap'
+    | 'startWithin'
+    | 'keep'
+    | 'stopTimeout'
+    | 'jobTimeout'
+    | 'progressTimeout'
+    | 'ttl'
+    | 'outageGrace'
   > {
   /** The name of the schedule. It must be the same on every instance, and used by only one task per instance. */
   readonly name: string;

@@ -75,6 +75,7 @@ export {
   type TxnResult,
 } from './api/txn.js';
 export type { Watch, WatchBatch, WatchOptions } from './api/watch.js';
+export { type ProgressOptions, reportProgress } from './api/progress.js';
 export { whenHeld } from './api/when-held.js';
 export type { Credentials, FileCredentials } from './calls/credentials.js';
 export { callError } from './calls/call-faults.js';
@@ -161,7 +162,8 @@ export type {
   FeedSink,
 } from './recipes/feed/feed.js';
 export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.js';
-export type { Partition, Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
+export type { Partition } from './recipes/partitions/partition-run.js';
+export type { Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
 export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './recipes/queue/queue.js';
 export type { Job } from './recipes/queue/queue-attempt.js';
 export type { InstanceState } from '#common/recipes/registry.js';

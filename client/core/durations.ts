@@ -15,6 +15,7 @@ const PLAUSIBLE_MS_MIN: ReadonlyMap<string, number> = new Map([
   ['handoverTimeout', WAIT_MS_MIN],
   ['jobTimeout', WAIT_MS_MIN],
   ['lockDelay', WAIT_MS_MIN],
+  ['progressTimeout', TTL_MS_MIN],
   ['rebalanceDelay', WAIT_MS_MIN],
   ['schemaTimeout', WAIT_MS_MIN],
   ['shutdownTimeout', WAIT_MS_MIN],

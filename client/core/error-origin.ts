@@ -4,8 +4,9 @@
  */
 
 export interface Origin {
-  /** A `loss` has the number of its lock or lease. An `unavailable` error gets a number when it is created. */
-  readonly kind: 'loss' | 'unavailable';
+  /** A `stealLoss` is the loss of a lock that was acquired with `steal`. */
+  readonly kind: 'loss' | 'stealLoss' | 'unavailable';
+  /** A loss has the number of its lock or lease. An `unavailable` error gets a number when it is created. */
   readonly serial: number;
 }
 

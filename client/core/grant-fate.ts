@@ -17,7 +17,7 @@ type FinalFate = 'released' | 'unproven' | 'lost' | 'evicted';
 /**
  * - `gone`: the cluster reports that it no longer has the lock.
  * - `leaseEnded`: the lease has ended, and proves no release.
- * - `forfeit`: the callback has overrun its `stopTimeout`, or the cluster has the request without its token.
+ * - `forfeit`: the callback has stalled or overrun its `stopTimeout`, or the cluster has the request without its token.
  * - `commit`, `release`: the holder gives the lock up. `cache`: its lease proves it, and the client takes it over, either
  *   for reuse or for a release that the holder does not wait for.
  * - Their results: `confirmed`; `absent`, if the cluster did not have the lock; `refused`, if nothing was released;

@@ -3,14 +3,13 @@ import { nextSerial } from './error-origin.js';
 
 /** Records the stalls of a lease, which are periods of over half a TTL without a renewal. */
 export class LeaseStalls {
-  readonly #deps: { readonly clock: Clock; readonly timeoutMs: number };
+  readonly #deps: { readonly clock: Clock };
   readonly #lease: { readonly ttlMs: number };
   #renewedAt: number;
   #endedMs = 0;
-  #endedAt = -Infinity;
   #recoverySerial = 0;
 
-  constructor(deps: { clock: Clock; timeoutMs: number }, lease: { readonly ttlMs: number }, renewedAt: number) {
+  constructor(deps: { readonly clock: Clock }, lease: { readonly ttlMs: number }, renewedAt: number) {
     this.#deps = deps;
     this.#lease = lease;
     this.#renewedAt = renewedAt;
@@ -22,19 +21,13 @@ export class LeaseStalls {
     return this.#endedMs + (gapMs > this.#lease.ttlMs / 2 ? gapMs : 0);
   }
 
-  /**
-   * The serial number at which the last stall ended, or 0 before the first. It is Infinity during a stall, and while calls
-   * from the stall can still time out.
-   */
+  /** The serial number at which the last stall ended, or 0 before the first. It is Infinity during a stall. */
   get recoverySerial(): number {
-    const { clock, timeoutMs } = this.#deps;
-    const isRecent = clock.now() - this.#endedAt < Math.min(timeoutMs, this.#lease.ttlMs);
-    return isRecent || this.totalMs > this.#endedMs ? Infinity : this.#recoverySerial;
+    return this.totalMs > this.#endedMs ? Infinity : this.#recoverySerial;
   }
 
   onRenewed(renewedAt: number): void {
     if (this.recoverySerial === Infinity) this.#recoverySerial = nextSerial();
-    if (this.totalMs > this.#endedMs) this.#endedAt = this.#deps.clock.now();
     this.#endedMs = this.totalMs;
     this.#renewedAt = renewedAt;
   }

@@ -51,6 +51,7 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
     'weight',
     'value',
     'stopTimeout',
+    'progressTimeout',
     'count',
   ],
 ]);

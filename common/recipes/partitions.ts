@@ -11,6 +11,8 @@ export interface WorkerRecord {
   readonly expected?: number | undefined;
   /** Set while the worker recovers from a lost lease. In the oldest worker, it reserves the free partitions. */
   readonly returning?: true | undefined;
+  /** Set after a callback has exceeded its `progressTimeout`. The workers without the flag share the free partitions. */
+  readonly stalled?: true | undefined;
 }
 
 export const PARTITIONS_MAX = 4_096;
@@ -31,12 +33,12 @@ export function parseOwnerKey(key: string): number | undefined {
   return index < PARTITIONS_MAX ? index : undefined;
 }
 
-export function encodeWorker({ name, count, expected, returning }: WorkerRecord): string {
-  return JSON.stringify({ name, count, expected, returning });
+export function encodeWorker({ name, count, expected, returning, stalled }: WorkerRecord): string {
+  return JSON.stringify({ name, count, expected, returning, stalled });
 }
 
 export function decodeWorker(text: string): WorkerRecord | undefined {
-  const { name, count, expected, returning } = parseJsonObject(text);
+  const { name, count, expected, returning, stalled } = parseJsonObject(text);
   const isCount = typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX;
   const hasExpected = typeof expected === 'number' && Number.isInteger(expected) && expected >= 0;
   if (!isCount) return undefined;
@@ -45,5 +47,6 @@ export function decodeWorker(text: string): WorkerRecord | undefined {
     count,
     ...(hasExpected && { expected }),
     ...(returning === true && { returning }),
+    ...(stalled === true && { stalled }),
   };
 }

@@ -131,6 +131,7 @@ const grant: Rows<Grant> = {
   whenHeld: nothing,
   finish: nothing,
   releaseThrough: null,
+  abortSignals: null,
   assertHeld: nothing,
   entry: nothing,
   release: async (client) => {
@@ -209,6 +210,7 @@ async function inTerm(client: Client, use: (term: Term) => Promise<unknown>): Pr
   return begin;
 }
 const election: Rows<Election> & Rows<Term> = {
+  abortAfterError: null,
   lead: (client) => () => client.election(fresh()).lead((term) => aborted(term.signal)),
   campaign: (client) => async () => aborted((await client.election(fresh()).campaign()).signal),
   leader: (client) => () => client.election(fresh()).leader(),

@@ -6,6 +6,7 @@ import type { Logger } from '../../lib/logger.js';
 import type { Term } from '../../recipes/locks/term.js';
 import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
+import { stopWatching } from '../../recipes/runtime/watchdog.js';
 import type { Job } from './find-jobs.js';
 
 /** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
@@ -27,11 +28,13 @@ export async function campaign(
   const serve = async (term: Term): Promise<void> => {
     try {
       if (!term.stopSignal.aborted) await job.call(term);
+      if (!term.stopSignal.aborted) stopWatching(logger, term, `@LeaderOnly ${job.method}`);
       // The method may have started work that runs in the background, so the term continues.
       while (!term.stopSignal.aborted && term.state !== 'released') await sleep(RESIGNED_CHECK_MS, term.stopSignal);
     } catch (error) {
       if (!isAbortError(error, term.stopSignal)) {
         logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
+        if (!isOver() && !term.isStopped) term.abortAfterError();
       }
     }
     // Background work must stop before another instance can lead.

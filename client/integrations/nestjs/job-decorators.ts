@@ -1,4 +1,5 @@
 /** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
+import { checkProgressTimeout } from '../../api/progress.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
@@ -35,6 +36,7 @@ const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
   outageGrace: true,
   value: true,
   stopTimeout: true,
+  progressTimeout: true,
   forceResign: true,
   priority: true,
   lockDelay: true,
@@ -77,6 +79,7 @@ export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDe
   reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
+  checkProgressTimeout(options.progressTimeout);
   return marker({ decorator: '@LeaderOnly', name, options });
 }
 

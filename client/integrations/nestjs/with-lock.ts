@@ -1,5 +1,6 @@
 import { Inject } from '@nestjs/common';
 import { CallContext } from '../../api/call-context.js';
+import { checkProgressTimeout } from '../../api/progress.js';
 import { Client } from '../../client.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
@@ -30,6 +31,7 @@ const TIMEOUT_MS = 30_000;
 const WITH_LOCK_OPTIONS: NamesOf<WithLockOptions> = {
   timeout: true,
   stopTimeout: true,
+  progressTimeout: true,
   waitForRelease: true,
   ttl: true,
   releaseOnDisconnect: true,
@@ -66,6 +68,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
+  checkProgressTimeout(options.progressTimeout);
   checkBoolean('waitForRelease', options.waitForRelease ?? true);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);

@@ -7,14 +7,14 @@ import type { Grant } from '../locks/grant.js';
 import { retryCleanup } from '../runtime/cleanup.js';
 import { detectEarlyReturn } from '../runtime/early-return.js';
 import { recordFinished } from '../runtime/finished-work.js';
-import { startJobTimeout } from '../runtime/job-timeout.js';
 import { logLateError } from '../runtime/late-errors.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import { isLoss, outlastGrace, underLease, underSharedLease } from '../runtime/under-lease.js';
+import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
 import { runWork, type Work } from '../runtime/runner.js';
 import type { Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
+import { startWatchdog } from '../runtime/watchdog.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { CronDeps } from './cron-deps.js';
@@ -39,7 +39,7 @@ export interface RunArgs extends ClaimArgs {
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */
   readonly onDecided: (claim: string | undefined) => void;
-  /** Called when `jobTimeout` has ended a run whose job may still be running. */
+  /** Called when a stall has ended a run whose job may still be running. */
   readonly onTimeout?: (attempt: Attempt) => void;
   /** Stops the running job. No further run starts: the claimed runs are returned, for another instance. */
   readonly signal: AbortSignal;
@@ -164,14 +164,13 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
     return { ...ended('failed'), error: firstLine(run.error) };
   }
   const end = ended('succeeded');
-  if (grant.heldOn.isInGrace) await outlastGrace(grant.heldOn, signal);
   if (grant.state !== 'lost') return end;
   return { ...end, state: 'failed', error: 'GRANT_LOST: another instance may have run it meanwhile' };
 }
 
-/** Settles like the job, but rejects with GRANT_LOST at `jobTimeout`, or once a stopped job that has a `stopTimeout` loses its lock. */
+/** Settles like the job, but rejects with GRANT_LOST after a stall, or once a stopped job that has a `stopTimeout` loses its lock. */
 async function runJob(
-  { deps, name, job, signal, local: { stopTimeout, jobTimeout }, task, onTimeout }: RunArgs,
+  { deps, name, job, signal, local: { stopTimeout, limits }, task, onTimeout }: RunArgs,
   attempt: Attempt,
   grant: Grant,
 ): Promise<void> {
@@ -187,26 +186,32 @@ async function runJob(
   const cancelReport = reportOverrun(deps, grant);
   const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
   let work: unknown;
-  const timer = startJobTimeout(deps, { lease: grant.heldOn, task, jobTimeout }, () => {
-    // This wins the race with a job that returns because of its signal.
-    timedOut.resolve();
-    grant.forfeit(`the run exceeded the jobTimeout of ${jobTimeout} ms`);
-    onTimeout?.(attempt);
-    Promise.resolve(work).catch((error: unknown) =>
-      logLateError(deps.logger, `an ended run of ${ownerOf(name)}`, error),
-    );
+  const run = new CronRun(attempt, grant);
+  const watchdog = startWatchdog(deps, limits, {
+    subject: 'the run',
+    handle: run,
+    lease: grant.heldOn,
+    task,
+    // The limits also apply after a loss, because this instance's retry waits for the job.
+    isWatched: () => !(deps.tasks.stopSignal.aborted && grant.signal.aborted),
+    onStall: ({ detail }) => {
+      // This wins the race with a job that returns because of its signal.
+      timedOut.resolve();
+      grant.forfeit(detail);
+      onTimeout?.(attempt);
+      Promise.resolve(work).catch((error: unknown) =>
+        logLateError(deps.logger, `an ended run of ${ownerOf(name)}`, error),
+      );
+    },
   });
-  // The timer of a hung job must not keep the process alive after the client has closed.
-  const forgetClose = timer && onAbort(deps.tasks.stopSignal, () => onAbort(grant.signal, () => timer.cancel()));
   try {
-    work = runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant)));
+    work = runObserved(deps.logger, describe, () => job(run));
     await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
     // `node-cron` does not report whether a job has returned or thrown.
     if (grant.state !== 'lost' && task.external === undefined) onReturned();
   } finally {
     forget();
-    forgetClose?.();
-    timer?.cancel();
+    watchdog?.cancel();
     cancelTimeout();
     cancelReport();
   }

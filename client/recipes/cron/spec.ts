@@ -1,4 +1,5 @@
 /** Validates the options of a schedule and fills in their defaults. */
+import { type ProgressOptions, progressTimeoutOf } from '../../api/progress.js';
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
@@ -10,11 +11,12 @@ import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
+import type { TimeLimits } from '../runtime/watchdog.js';
 import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';
 
 /** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
-export interface CronOptions extends OutageOptions {
+export interface CronOptions extends OutageOptions, ProgressOptions {
   /** The cron expression in `node-cron` syntax: `[second] minute hour day month weekday`. */
   readonly rule: string;
   /** The IANA time zone in which the rule is evaluated, such as `Europe/Berlin` or `UTC`. */
@@ -80,6 +82,7 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   replace: true,
   stopTimeout: true,
   jobTimeout: true,
+  progressTimeout: true,
   ttl: true,
   outageGrace: true,
 };
@@ -87,12 +90,12 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
 export type Spec = Required<Omit<CronOptions, 'replace' | LocalOptionName>>;
 
 /** The options that apply only to this instance, and are not stored. */
-type LocalOptionName = 'ttl' | 'stopTimeout' | 'jobTimeout' | 'outageGrace';
+type LocalOptionName = 'ttl' | 'stopTimeout' | 'jobTimeout' | 'progressTimeout' | 'outageGrace';
 
 export interface LocalOptions {
   readonly terms: LeaseTerms;
   readonly stopTimeout: number | undefined;
-  readonly jobTimeout: number;
+  readonly limits: TimeLimits;
 }
 
 export interface StoredSpec extends Spec, SpecTiming {
@@ -124,9 +127,11 @@ export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions
     warnOrThrow(policy, `${name} of a schedule`, invalidArgument(detail));
     return fallback;
   };
-  const [ttl, jobTimeout] = [duration('ttl', TTL_MS, TTL_MS_MAX), duration('jobTimeout', Infinity, Infinity)];
+  const ttl = duration('ttl', TTL_MS, TTL_MS_MAX);
+  const jobTimeout = duration('jobTimeout', Infinity, Infinity);
+  const limits = { jobTimeout, progressTimeout: progressTimeoutOf(policy, options) };
   checkStopTimeout(options.stopTimeout);
-  return { terms: { ttl, outageGraceMs: outageGraceOf(options) }, stopTimeout: options.stopTimeout, jobTimeout };
+  return { terms: { ttl, outageGraceMs: outageGraceOf(options) }, stopTimeout: options.stopTimeout, limits };
 }
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */

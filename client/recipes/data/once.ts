@@ -1,6 +1,7 @@
 /** Runs a function under a lock, and stores its result in a transaction that releases that lock. */
 import { assert } from '#common/assert.js';
 import { ownCopy } from '#common/own-copy.js';
+import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
 import { anyValue, checkSchema, type Codec, jsonOrUndefined, TypedValues } from '../../api/typed-values.js';
@@ -21,9 +22,11 @@ import type { Admission, Leave } from '../runtime/admission.js';
 import { detectEarlyReturn } from '../runtime/early-return.js';
 import type { AcquireHooks, AcquireOptions } from '../locks/acquire.js';
 import type { Grant } from '../locks/grant.js';
+import { enforceProgressTimeout } from '../locks/progress-timeout.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
 import { runHeld, type RunnerDeps } from '../runtime/runner.js';
+import { enclosingTasks } from '../runtime/running-tasks.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -34,7 +37,7 @@ import type { OnceResults } from './once-results.js';
 import { storeThroughOutage } from './once-store.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
-export interface OnceOptions<Result, Output = Result> extends CallOptions, OutageOptions {
+export interface OnceOptions<Result, Output = Result> extends CallOptions, OutageOptions, ProgressOptions {
   /** How long the result is kept, in milliseconds. After that, the function can run again. Default: forever. */
   readonly ttl?: number;
   /** How long a runner that died blocks the next caller, in milliseconds. Default: 10,000. */
@@ -55,6 +58,7 @@ const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
   lockTtl: true,
   outageGrace: true,
   stopTimeout: true,
+  progressTimeout: true,
   value: true,
   codec: true,
   ...CALL_OPTIONS,
@@ -71,6 +75,7 @@ interface RunSteps<Result> {
   readonly key: string;
   readonly work: string;
   readonly ttl: number | undefined;
+  readonly progressTimeout: number | undefined;
   readonly run: OnceFunction<Result>;
   readonly read: (limits: CallOptions) => Promise<KeyValue | null>;
   readonly acquire: (timeout: number) => Promise<Grant>;
@@ -94,6 +99,7 @@ export async function runOnce<Result>(
   checkOptions(deps, 'client.once', options, ONCE_OPTIONS, rejectUnshared(['lease']));
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
   const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal, stopTimeout } = options;
+  checkProgressTimeout(options.progressTimeout);
   checkSchema('value', schema);
   const ttl = ttlOf(options);
   const outageGrace = outageGraceOf(options);
@@ -118,7 +124,8 @@ export async function runOnce<Result>(
     ...(outageGrace !== undefined && { outageGrace }),
   };
   const acquire = (timeout: number): Promise<Grant> => mutex.acquire({ ...lockOptions, timeout });
-  const steps = { key, work, ttl, run, read, acquire, encode: (result: Result) => values.encode(result) };
+  const encode = (result: Result): Promise<string | Uint8Array> => values.encode(result);
+  const steps = { key, work, ttl, progressTimeout: options.progressTimeout, run, read, acquire, encode };
   const body = (grant: Grant): Promise<void> => runAndStore(deps, grant, steps, progress);
   try {
     const acquiring = {
@@ -155,7 +162,7 @@ export async function runOnce<Result>(
 async function runAndStore<Result>(
   deps: RecipeDeps & RunnerDeps,
   grant: Grant,
-  { key, work, ttl, run, read, acquire, encode }: RunSteps<Result>,
+  { key, work, ttl, progressTimeout, run, read, acquire, encode }: RunSteps<Result>,
   progress: Progress<Result>,
 ): Promise<void> {
   const { ownCallbacks } = deps.tasks;
@@ -166,7 +173,10 @@ async function runAndStore<Result>(
     throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
   };
   const onReturned = detectEarlyReturn(deps.logger, 'a function of client.once', grant.stopSignal);
+  // The limit does not apply to the write of the result, which may have to outlast an outage.
+  const watchdog = enforceProgressTimeout(deps, grant, { progressTimeout, task: enclosingTasks().at(-1) });
   const ended = await runHeld(deps, { kind: 'once', name: work, lease: grant.heldOn, owner: grant }, () => run(grant));
+  watchdog?.cancel();
   if (ended.fate !== 'done') throw ended.error;
   progress.returned = ended.result;
   const result = bufferFrom(await encode(progress.returned));

@@ -11,6 +11,8 @@ import { checkOptions, rejectAll } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
+import { enforceProgressTimeout, outlastStalledCallbacks } from '../locks/progress-timeout.js';
+import { OVERRUN_MS } from '../locks/stop-timeout.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { reportLateError } from '../runtime/late-errors.js';
 import type { Mutex } from '../locks/mutex.js';
@@ -26,10 +28,13 @@ import {
 } from '../runtime/worker.js';
 import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
 import { CursorCheck } from './cursor-check.js';
+import { detectEarlyReturn } from '../runtime/early-return.js';
 import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { commitWithRetries, isTransient } from '../runtime/retry.js';
 import { runHeld, runWork, type Work, type WorkEnd } from '../runtime/runner.js';
+import { enclosingTasks } from '../runtime/running-tasks.js';
+import { afterAbort } from '../runtime/stopping.js';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {
@@ -100,7 +105,10 @@ interface FeedSpec extends FeedOptions {
 }
 
 interface ConsumerSpec extends FeedSpec {
+  /** Describes the feed in messages, and identifies it among the client's callbacks. */
+  readonly label: string;
   readonly batchSize: number;
+  readonly progressTimeout: number | undefined;
 }
 
 type Ops = readonly Op<unknown>[];
@@ -159,10 +167,13 @@ export class Feed {
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
     checkOptions(this.#deps, 'feed.consume', options, { ...WORKER_OPTIONS, batchSize: true }, rejectAll);
     if (options.batchSize !== undefined) checkInteger('batchSize', options.batchSize, 1);
-    const feed = { ...this.#feed, batchSize: options.batchSize ?? Infinity };
-    const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#feed.name)}` };
+    const label = `the feed ${JSON.stringify(this.#feed.name)}`;
+    const { batchSize = Infinity, progressTimeout } = options;
+    const feed = { ...this.#feed, label, batchSize, progressTimeout };
+    const spec = { ...options, name: `the consumer of ${label}` };
     const restarts = { count: 0 };
     await runWorker(this.#deps, spec, async (worker) => {
+      await outlastStalledCallbacks(this.#deps, label, () => ({ signal: worker.signal }));
       await feed.check.resetIfLost(worker);
       // The revocation of the lease releases the lock.
       const grant = await worker.outlastAlarms(() =>
@@ -191,6 +202,9 @@ class FeedConsumer {
   readonly #destination: Destination;
   readonly #restarts: Restarts;
   readonly #key: string;
+  /** Follows the worker's signal. Only the application reads it, which shows an early return. */
+  readonly #stopping = new AbortController();
+  readonly #onReturned: () => void;
   /** The modRevision of the cursor's key, or 0 if it does not exist. */
   #storedAt = 0;
   /** The last revision that is completely processed, or 0 during a snapshot. */
@@ -211,6 +225,8 @@ class FeedConsumer {
     this.#restarts = restarts;
     this.#batchSize = feed.batchSize;
     this.#key = cursorKey(feed.name);
+    onAbort(worker.signal, () => this.#stopping.abort(worker.signal.reason));
+    this.#onReturned = detectEarlyReturn(worker.deps.logger, `a batch of ${feed.label}`, this.#stopping.signal);
   }
 
   async run(): Promise<void> {
@@ -234,7 +250,7 @@ class FeedConsumer {
   get #work(): Work {
     return {
       kind: 'batch',
-      name: `the feed ${JSON.stringify(this.#feed.name)}`,
+      name: this.#feed.label,
       lease: this.#worker.lease,
       owner: { stopSignal: this.#worker.signal },
       excuses: this.#interruptions,
@@ -276,7 +292,7 @@ class FeedConsumer {
     const { sinkName } = this.#feed;
     const sink = this.#destination;
     if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
-    const cursor = await this.#run(() => this.#call(() => sink.load({ name: sinkName, grant: this.#grant })));
+    const cursor = await this.#run(() => this.#callWatched(() => sink.load({ name: sinkName, grant: this.#grant })));
     if (stored.pending !== undefined && cursor >= stored.pending) {
       this.#worker.warn(`a snapshot follows, because the sink stored revision ${cursor} without its batch.commit`);
       return 0;
@@ -366,12 +382,13 @@ class FeedConsumer {
         throw this.#refusal ?? error;
       });
     };
-    const owner = { grant, commit, signal: grant.signal, stopSignal: this.#worker.signal };
+    const owner = { grant, commit, signal: grant.signal, stopSignal: this.#stopping.signal };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
     await this.#run(() => {
-      if (isSink) return this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
-      return given && this.#call(async () => destination(given));
+      if (isSink) return this.#callWatched(() => destination.store({ name: sinkName, grant }, cursor, given));
+      return given && this.#callWatched(async () => destination(given));
     });
+    if (accepted === undefined && grant.state !== 'lost') this.#onReturned();
     if (cursor > 0) this.#restarts.count = this.#interruptions = 0;
     isOver = true;
     if (accepted === undefined) await this.#record(batch, []);
@@ -394,6 +411,27 @@ class FeedConsumer {
     const end = await runWork(deps, this.#work, mayStart, callback);
     if (end.fate === 'unstarted') throw signal.reason;
     return this.#resultOf(end);
+  }
+
+  /** Calls the function or sink. After a stall or a loss, the consumer starts again only when that call has ended. */
+  #callWatched<Result>(callback: () => Promise<Result>): Promise<Result> {
+    const { deps } = this.#worker;
+    const { abandoned } = deps.tasks;
+    const { label, progressTimeout } = this.#feed;
+    const grant = this.#grant;
+    const onStall = (): void => abandoned.add(deps, grant, { work: label, blocks: label });
+    const onOverrun = (): void => abandoned.add(deps, grant, { work: label });
+    return this.#call(async () => {
+      const watchdog = enforceProgressTimeout(deps, grant, { progressTimeout, task: enclosingTasks().at(-1), onStall });
+      const forgetLoss = afterAbort(deps.clock, grant.signal, OVERRUN_MS, onOverrun);
+      try {
+        return await callback();
+      } finally {
+        watchdog?.cancel();
+        forgetLoss();
+        abandoned.remove(grant);
+      }
+    });
   }
 
   #call<Result>(callback: () => Promise<Result>): Promise<Result> {

@@ -317,6 +317,7 @@ async function attemptOnce(
       values,
       lockDelay: options.lockDelay ?? 0,
       startsLater: STARTS_LATER in options,
+      isSteal: spec.steal,
       tracer: attempt.tracer,
       keep: isCacheable ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });

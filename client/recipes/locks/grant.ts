@@ -54,6 +54,8 @@ export interface GrantArgs {
   readonly lockDelay: number;
   /** Whether the lock-delay is due only after `start`. */
   readonly startsLater?: boolean;
+  /** Whether the request has evicted the former holders. */
+  readonly isSteal?: boolean | undefined;
   readonly tracer: GrantTracer | undefined;
   /** Called on release. Returns true if it cached the lock (`keepFor`), and false to release it in the cluster. */
   readonly keep: ((grant: GrantArgs) => boolean) | undefined;
@@ -298,6 +300,18 @@ export class Grant implements AsyncDisposable {
     this.#on('forfeit', detail);
   }
 
+  /** @internal @hidden Whether the holder still has the lock, so that `forfeit` has an effect. */
+  get canForfeit(): boolean {
+    return transition(this.#fate, 'forfeit') !== undefined;
+  }
+
+  /** @internal @hidden Aborts both signals. The lock stays held unless it is lost. */
+  abortSignals(reason: unknown): void {
+    this.#ended.abort(() => reason);
+    this.requestStop(reason);
+    this.#onLoss?.();
+  }
+
   /** @internal Whether the cluster reported the lock as gone, as after a steal, while its lease seemed alive. */
   get wasRemoved(): boolean {
     return this.#fate === 'evicted';
@@ -521,7 +535,7 @@ export class Grant implements AsyncDisposable {
       this.#forgetLease?.();
       this.#forgetHolding?.();
     }
-    if (this.#loss !== undefined) this.#abortSignals(this.#loss, isLost);
+    if (this.#loss !== undefined) this.#reportLoss(this.#loss, isLost);
     if (cleanup === 'gone') use.end(true);
     else if (cleanup === 'now') void releaseAbandoned(deps, attempt, use);
     else if (cleanup === 'afterDelay') void this.#releaseAfterDelay();
@@ -552,7 +566,7 @@ export class Grant implements AsyncDisposable {
 
   /** Marks `error` as due to a loss that the holder has not caused, unlike a release or an overrun of `stopTimeout`. */
   #asLoss<Thrown>(error: Thrown): Thrown {
-    return withOrigin(error, { kind: 'loss', serial: this.#serial });
+    return withOrigin(error, { kind: this.#args.isSteal === true ? 'stealLoss' : 'loss', serial: this.#serial });
   }
 
   #reportOver(): void {
@@ -560,15 +574,12 @@ export class Grant implements AsyncDisposable {
     this.#onOver = undefined;
   }
 
-  #abortSignals(loss: QuorateError, isLogged: boolean): void {
+  #reportLoss(loss: QuorateError, isLogged: boolean): void {
     // To close the client or revoke the lease is a normal way to give up a lock that has no callback.
     const isIntended = this.#onLoss === undefined && this.#lease.wasEndedByClient;
     if (isLogged) this.#args.deps.logger[isIntended ? 'info' : 'warn'](`lost the lock ${this.label}: ${loss.detail}`);
     // With this outcome, `run` passes the reason on unchanged if its callback throws it.
-    const reason = withUnknownOutcome(loss);
-    this.#ended.abort(() => reason);
-    this.requestStop(reason);
-    this.#onLoss?.();
+    this.abortSignals(withUnknownOutcome(loss));
   }
 }
 

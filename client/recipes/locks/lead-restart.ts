@@ -30,7 +30,8 @@ export function restartPolicy(
     backoff.ranFor(ledMs ?? 0);
     const [ms, source] = [backoff.nextMs(), `the leader of ${JSON.stringify(String(name))}`];
     if (ledMs !== undefined) reportCaught(logger, source, error);
-    logger.error(`${source} failed, and campaigns again after a backoff of ${ms} ms: ${messageOf(error)}`, error);
+    const when = overrun === undefined ? `after a backoff of ${ms} ms` : 'only after its callback has ended';
+    logger.error(`${source} failed, and campaigns again ${when}: ${messageOf(error)}`, error);
     // After a stop, the next campaign rejects with the usual error.
     await withLinkedSignal([signal, tasks.stopSignal], async (stop) => {
       if (overrun !== undefined) await waitAtMost(clock, Infinity, overrun, stop);

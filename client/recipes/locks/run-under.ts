@@ -1,4 +1,5 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
+import { type ProgressOptions, progressTimeoutOf } from '../../api/progress.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
 import { warnUnlessBoolean } from '../../core/option-names.js';
@@ -13,13 +14,14 @@ import { asNotApplied, withUnknownOutcome } from '../runtime/outcome.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { isLoss } from '../runtime/under-lease.js';
+import { enforceProgressTimeout } from './progress-timeout.js';
 import { enforceStopTimeout, reportOverrun } from './stop-timeout.js';
 
 /** A callback that runs while its process holds a lock or semaphore permits. */
 export type LockCallback<Result> = (grant: Grant) => Promise<Result> | Result;
 
 /** Options of the `run` and `tryRun` methods of all locks. */
-export interface RunOptions extends AcquireOptions {
+export interface RunOptions extends AcquireOptions, ProgressOptions {
   /**
    * How many milliseconds the callback keeps the lock after its `stopSignal` has aborted. Then its `signal` aborts and
    * the lock is released. Default: Infinity, so only the timeout of `client.close` applies. `locks.request` also rejects
@@ -40,7 +42,7 @@ export type TryRunResult<Result> =
   | { readonly acquired: false; readonly result?: undefined };
 
 /** The dependencies of a callback under a lock. */
-export interface RunDeps extends Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger'> {
+export interface RunDeps extends Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger' | 'state'> {
   /** @internal @hidden Absent for `once`, which always waits for its release. */
   readonly backgroundReleases?: BackgroundReleases;
 }
@@ -142,11 +144,18 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 /** Checks the arguments that only `run` has, and returns the other options. */
 function toAcquireOptions(deps: RunDeps, { body, options }: RunCall<unknown>): AcquireOptions {
   checkFunction('the callback of a lock', body);
-  if (options.stopTimeout === undefined && options.waitForRelease === undefined) return options;
-  const { stopTimeout, waitForRelease, ...others } = options;
+  if (
+    options.stopTimeout === undefined &&
+    options.progressTimeout === undefined &&
+    options.waitForRelease === undefined
+  )
+    return options;
+  const { stopTimeout, progressTimeout, waitForRelease, ...others } = options;
   warnUnlessBoolean(deps, 'waitForRelease', waitForRelease);
   checkStopTimeout(stopTimeout);
   warnIfSeconds(deps.logger, 'a lock', 'stopTimeout', stopTimeout);
+  progressTimeoutOf(deps, options);
+  warnIfSeconds(deps.logger, 'a lock', 'progressTimeout', progressTimeout);
   return others;
 }
 
@@ -156,7 +165,11 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
   const task = new LockTask(grant, call.keys, clock, call.isRecorded);
   const forgetStop = enforceStopTimeout(deps, task, grant, call.options);
   const { abandon, options } = call;
-  const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, tasks, task });
+  const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, task });
+  const watchdog =
+    options.progressTimeout === undefined
+      ? undefined
+      : enforceProgressTimeout(deps, grant, { progressTimeout: progressTimeoutOf(deps, options), task });
   return tasks.run(
     task,
     () => call.body(grant),
@@ -166,6 +179,7 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
         const result = await work.finally(() => {
           forgetStop();
           forgetLoss();
+          watchdog?.cancel();
           if (options.waitForRelease === false) grant.releaseThrough(deps.backgroundReleases);
         });
         loss = await grant.finish(timeoutMs);

@@ -8,6 +8,12 @@ import type { Grant } from './grant.js';
 /** How long a callback may run after the loss of its lock before the client reports that. */
 export const OVERRUN_MS = 5_000;
 
+interface StopDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly tasks: RunningTasks;
+}
+
 interface StopLimits {
   readonly stopTimeout?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -18,7 +24,7 @@ interface StopLimits {
  * any stop. Returns a function that cancels both.
  */
 export function enforceStopTimeout(
-  { clock, logger, tasks }: { readonly clock: Clock; readonly logger: Logger; readonly tasks: RunningTasks },
+  { clock, logger, tasks }: StopDeps,
   task: Task,
   grant: Grant,
   { signal, stopTimeout = Infinity }: StopLimits,
@@ -46,40 +52,40 @@ interface Abandonable {
   /** Rejects the call. */
   readonly abandon: (loss: Error) => void;
   readonly stopTimeout: number | undefined;
-  readonly tasks: RunningTasks;
   readonly task: Task;
 }
 
 /**
- * Logs a warning if a callback keeps running after the loss of `grant`. With `call`, it instead abandons the callback
+ * Reports a callback that keeps running after the loss of `grant`. With `call`, it instead rejects the call
  * after `stopTimeout`, so that `client.close` does not wait for it either. Returns a function that cancels this.
  */
-export function reportOverrun(
-  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-  grant: Grant,
-  call?: Abandonable,
-): () => void {
+export function reportOverrun(deps: StopDeps, grant: Grant, call?: Abandonable): () => void {
+  const { clock, logger, tasks } = deps;
   const ms = call?.stopTimeout ?? OVERRUN_MS;
   let timer: Timer | undefined;
   const overrun = (): void => {
-    if (call === undefined)
-      return logger.warn(`the callback of the lock ${grant.label} is still running ${ms} ms after the lock was lost`);
-    call.abandon(grant.signal.reason as Error);
-    call.tasks.remove(call.task);
+    if (call === undefined) {
+      tasks.abandoned.add(deps, grant, { work: `the lock ${grant.label}` });
+      logger.warn(`the callback of the lock ${grant.label} is still running ${ms} ms after the lock was lost`);
+    } else {
+      call.abandon(grant.signal.reason as Error);
+      tasks.remove(call.task);
+    }
   };
   grant.whenLost(() => {
     // After its own transaction has failed, the callback may continue without the lock.
     // So may a callback that has awaited `close`, which is no longer a running task.
-    const hasLimit = grant.state === 'lost' && ms < Infinity && call?.tasks.has(call.task) !== false;
-    const mayAwaitClose = call?.tasks.closeCalls.hasCaller(call.task) === true;
+    const hasLimit = grant.state === 'lost' && ms < Infinity && (call === undefined || tasks.has(call.task));
+    const mayAwaitClose = call !== undefined && tasks.closeCalls.hasCaller(call.task);
     if (hasLimit) timer = clock.setTimer(overrun, ms, { unref: !mayAwaitClose });
     // The Web Locks API rejects at once, because a lock is usually stolen from a callback that hangs. After `close`, the
     // process may exit before an unreferenced timer fires.
-    if (grant.wasRemoved || (hasLimit && !mayAwaitClose && call?.tasks.stopSignal.aborted))
+    if (grant.wasRemoved || (hasLimit && !mayAwaitClose && tasks.stopSignal.aborted))
       call?.abandon(grant.signal.reason as Error);
   });
   return () => {
     grant.whenLost(undefined);
     timer?.cancel();
+    tasks.abandoned.remove(grant);
   };
 }

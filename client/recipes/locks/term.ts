@@ -4,6 +4,7 @@ import { defineWhenHeld, whenHeld } from '../../api/when-held.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { defineHolder, holderOf } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
+import { QuorateError } from '../../core/quorate-error.js';
 import { printAsJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
@@ -120,6 +121,16 @@ export class Term {
   stop(): void {
     this.#isStopped = true;
     this.#ending?.abort(stillHeld('the client is closing'));
+  }
+  /**
+   * @internal @hidden Aborts all signals after an error of the callback, if its process stays a candidate. Work that the
+   * callback has left running must stop before another process can lead.
+   */
+  abortAfterError(): void {
+    // The reason of `stopSignal` is an AbortError, which background work takes for a normal stop.
+    this.requestStop(undefined);
+    const detail = 'the callback has failed, and the leader resigns';
+    this.#grant.abortSignals(new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' }));
   }
   /** @internal */
   get isStopped(): boolean {

@@ -36,7 +36,12 @@ export interface LockRequest {
   readonly callback: (lock: WebLock | null) => unknown;
 }
 
-const RUN_OPTIONS: NamesOf<RunOptions> = { ...ACQUIRE_OPTIONS, stopTimeout: true, waitForRelease: true };
+const RUN_OPTIONS: NamesOf<RunOptions> = {
+  ...ACQUIRE_OPTIONS,
+  stopTimeout: true,
+  progressTimeout: true,
+  waitForRelease: true,
+};
 const REQUEST_OPTIONS: NamesOf<LockRequestOptions> = { mode: true, ifAvailable: true, steal: true, ...RUN_OPTIONS };
 
 /** Throws a TypeError, a NotSupportedError, or the reason of a signal that is already aborted. */

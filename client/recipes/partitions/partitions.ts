@@ -8,22 +8,23 @@ import {
   ownerKey,
   PARTITIONS_MAX,
   partitionsPrefix,
+  type WorkerRecord,
   WORKERS,
 } from '#common/recipes/partitions.js';
 import { traceWork } from '../../api/tracing.js';
 import { cmp, del, put } from '../../api/txn.js';
-import { pause, waitAtMost } from '../../calls/waiting.js';
-import { backoffMs } from '../../core/backoff.js';
+import { waitAtMost } from '../../calls/waiting.js';
 import { type LeaseId, revision } from '../../core/ids.js';
 import { checkInteger, checkMs } from '../../core/numbers.js';
-import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
-import { invalidArgument, messageOf } from '../../core/quorate-error.js';
+import { invalidArgument } from '../../core/quorate-error.js';
 import { Assignment } from './assignment.js';
 import { Departures } from './departures.js';
 import { earlyLimits, inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
-import { planFor } from './partition-plan.js';
+import { freePartitions, planFor } from './partition-plan.js';
+import { type Partition, type PartitionCall, runPartition } from './partition-run.js';
 import { isReserving, WorkerHistory } from './worker-history.js';
+import { STALL_CHECK_MS, WorkerStalls } from './worker-stalls.js';
 import {
   BATCH_OPS,
   checkName,
@@ -36,9 +37,7 @@ import {
   type WorkDeps,
 } from '../runtime/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
-import { logLateError } from '../runtime/late-errors.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
-import { runWork, type Work } from '../runtime/runner.js';
 
 /** Options of `client.partitions`. */
 export interface PartitionsOptions {
@@ -55,19 +54,12 @@ export interface PartitionsOptions {
   readonly handoverTimeout?: number;
 }
 
-/** A partition that this worker owns. Both of its signals abort when a handover begins, or when the partition is lost. */
-export interface Partition extends Assignment {
-  /** The number of the partition, from 0 to `count - 1`. */
-  readonly index: number;
-}
-
-type Body = (partition: Partition) => unknown;
 type Owners = ReadonlyMap<number, LeaseId | undefined>;
 type Settings = Required<Omit<PartitionsOptions, 'handoverTimeout'>> & { readonly name: string };
 
 interface Owned {
   readonly partition: Partition;
-  /** Settles when the application's function has returned. */
+  /** Settles when the application's function has returned or stalled. */
   readonly running: Promise<void>;
 }
 
@@ -116,11 +108,14 @@ export class Partitions {
   async run(body: (partition: Partition) => unknown, options: WorkerOptions = {}): Promise<void> {
     checkFunction('the argument of partitions.run', body);
     checkOptions(this.#deps, 'partitions.run', options, WORKER_OPTIONS, rejectAll);
-    const spec = { ...options, name: `the worker of the partitions ${JSON.stringify(this.#settings.name)}` };
+    const label = `the partitions ${JSON.stringify(this.#settings.name)}`;
+    const spec = { ...options, name: `the worker of ${label}` };
     const settings = { ...this.#settings, stopTimeout: options.stopTimeout ?? this.#settings.stopTimeout };
     const history = new WorkerHistory();
+    const progressTimeout = options.progressTimeout ?? Infinity;
+    const call = { label, body, progressTimeout, stalls: new WorkerStalls(this.#deps, label, progressTimeout) };
     await runWorker(this.#deps, { ...spec, takesOverKeys: true }, (worker) =>
-      new PartitionWorker(worker, settings, body, history).run().finally(() => history.addLostLease(worker.lease)),
+      new PartitionWorker(worker, settings, call, history).run().finally(() => history.addLostLease(worker.lease)),
     );
   }
 }
@@ -128,7 +123,7 @@ export class Partitions {
 class PartitionWorker {
   readonly #worker: Worker;
   readonly #settings: Settings;
-  readonly #body: Body;
+  readonly #call: PartitionCall;
   readonly #history: WorkerHistory;
   readonly #prefix: string;
   readonly #workerKey: string;
@@ -145,10 +140,10 @@ class PartitionWorker {
   #reservedUntil = 0;
   #departures: Departures | undefined;
 
-  constructor(worker: Worker, settings: Settings, body: Body, history: WorkerHistory) {
+  constructor(worker: Worker, settings: Settings, call: PartitionCall, history: WorkerHistory) {
     this.#worker = worker;
     this.#settings = settings;
-    this.#body = body;
+    this.#call = call;
     this.#history = history;
     this.#prefix = partitionsPrefix(settings.name);
     this.#workerKey = this.#workerKeyOf(worker.lease.id);
@@ -158,10 +153,10 @@ class PartitionWorker {
   async run(): Promise<void> {
     const worker = this.#worker;
     const { lease, deps } = worker;
-    const { name, count, stopTimeout } = this.#settings;
+    const { name, stopTimeout } = this.#settings;
     this.#history.recoverAfter(worker, this.#prefix);
     const { lostLeases } = this.#history;
-    const record = encodeWorker({ name: deps.instance, count, returning: lostLeases.length > 0 || undefined });
+    const record = this.#record({ returning: lostLeases.length > 0 || undefined });
     // One transaction replaces the worker's key, so that the shares of the other workers do not change.
     const deletes = lostLeases.map((id) => del(this.#workerKeyOf(id)));
     await worker.commit(deps.txn().then(put(this.#workerKey, record, { lease }), ...deletes));
@@ -203,6 +198,8 @@ class PartitionWorker {
     this.#history.workerCount = workers.size;
     this.#history.revision = copy.revision;
     this.#history.expected = expected;
+    const isRecordedAsStalled = workers.get(lease.id)?.stalled === true;
+    if (isRecordedAsStalled !== this.#call.stalls.isStalled) return this.#storeExpected(copy, expected);
     if (rebalanceDelay === 0) return this.#rebalance(copy, workers, owners);
     const ids = [...workers.keys()].join();
     if (ids !== this.#membership.ids) this.#membership = { ids, changedAt: deps.clock.now() };
@@ -215,7 +212,7 @@ class PartitionWorker {
 
   /** Claims the partitions of the lost lease, and waits for the other workers if this one is the first to return. */
   #recover(copy: FollowedRange, workers: Workers, owners: Owners, reservedMs: number): Promise<undefined> | number {
-    const indexes = this.#history.reclaimable(owners);
+    const indexes = this.#call.stalls.runnable(this.#history.reclaimable(owners));
     if (indexes.length > 0) return this.#claim(copy, indexes.slice(0, BATCH_OPS));
     this.#history.revokeLostLeases();
     if (reservedMs > 0 && this.#history.awaitsOthers(this.#worker.lease.id, workers)) {
@@ -242,16 +239,23 @@ class PartitionWorker {
   #rebalance(copy: FollowedRange, workers: Workers, owners: Owners): Promise<undefined> | number | undefined {
     const { lease, deps } = this.#worker;
     const { count, rebalanceDelay } = this.#settings;
-    const ids = [...workers.keys()];
+    const stalled = [...workers.keys()].filter((id) => workers.get(id)?.stalled === true);
+    const ids = [...workers.keys()].filter((id) => !stalled.includes(id));
+    if (stalled.includes(lease.id)) {
+      // Without a healthy worker, the stalled workers compete for the free partitions.
+      const indexes = ids.length === 0 ? this.#call.stalls.runnable(freePartitions(owners, count)) : [];
+      this.#unbalancedAt = undefined;
+      return indexes.length > 0 ? this.#claim(copy, indexes.slice(0, BATCH_OPS)) : STALL_CHECK_MS;
+    }
     const owned = [...this.#owned.values()];
-    const { share, claims } = planFor(lease.id, ids, owners, count);
+    const { share, claims } = planFor(lease.id, ids, owners, count, undefined, stalled);
     if (owned.length === share) {
       this.#isSettled = true;
       return (this.#unbalancedAt = undefined);
     }
     this.#unbalancedAt ??= deps.clock.now();
     if (rebalanceDelay > 0) {
-      const early = planFor(lease.id, ids, owners, count, earlyLimits(workers, count));
+      const early = planFor(lease.id, ids, owners, count, earlyLimits(workers, count), stalled);
       if (early.claims.length > 0) return this.#claim(copy, early.claims.slice(0, BATCH_OPS));
     }
     const waitMs = this.#unbalancedAt + rebalanceDelay - deps.clock.now();
@@ -297,39 +301,10 @@ class PartitionWorker {
       this.#worker.deps.tokenMonitor.assigned(kv.modRevision);
       const onGone = (): void => partition.end('the partition was released');
       const partition = Object.assign(new Assignment(kv.key, kv.modRevision, this.#worker, onGone), { index });
-      this.#owned.set(index, { partition, running: this.#work(partition) });
+      const running = runPartition(this.#worker, this.#call, partition, () => copy.changes.notify());
+      this.#owned.set(index, { partition, running });
     }
     return owners;
-  }
-
-  async #work(partition: Partition): Promise<void> {
-    const { deps, lease } = this.#worker;
-    const { clock, logger, random } = deps;
-    const { index, signal } = partition;
-    const describe = (): CallbackRun => ({
-      owner: `the partitions ${JSON.stringify(this.#settings.name)}`,
-      item: `partition ${index}`,
-    });
-    const stop = (): void => partition.windDown('the worker is stopping');
-    const name = `partition ${index} of ${describe().owner}`;
-    const work: Work = {
-      kind: 'partition',
-      name,
-      lease,
-      owner: partition,
-      causeOf: () => (signal.aborted ? 'afterStop' : undefined),
-    };
-    const mayStart = (): boolean => !signal.aborted && !this.#worker.signal.aborted;
-    for (let failures = 1; mayStart(); failures += 1) {
-      const end = await runWork(deps, work, mayStart, () => {
-        partition.assertHeld();
-        return this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), { stop });
-      });
-      if (end.fate === 'done' || end.fate === 'unstarted') return;
-      if (end.fate === 'interrupted') return logLateError(logger, `the ended ${name}`, end.error);
-      this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(end.error)}`, end.error);
-      await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
-    }
   }
 
   async #handOver({ partition, running }: Owned): Promise<void> {
@@ -370,13 +345,17 @@ class PartitionWorker {
     if (result.ok) copy.expectWrite(result.revision);
   }
 
-  /** Also removes `returning` from the worker's record. */
+  /** Also removes `returning` from the worker's record, and updates `stalled`. */
   async #storeExpected(copy: FollowedRange, expected: number | undefined): Promise<undefined> {
     const { lease, deps } = this.#worker;
-    const record = encodeWorker({ name: deps.instance, count: this.#settings.count, expected });
-    const write = put(this.#workerKey, record, { lease });
+    const write = put(this.#workerKey, this.#record({ expected }), { lease });
     const result = await this.#worker.commit(deps.txn().if(cmp(this.#workerKey).exists()).then(write));
     if (result.ok) copy.expectWrite(result.revision);
+  }
+
+  #record(fields: Pick<WorkerRecord, 'expected' | 'returning'>): string {
+    const stalled = this.#call.stalls.isStalled || undefined;
+    return encodeWorker({ name: this.#worker.deps.instance, count: this.#settings.count, stalled, ...fields });
   }
 
   #workerKeyOf(lease: LeaseId): string {

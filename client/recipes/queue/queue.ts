@@ -185,13 +185,14 @@ export class Queue<Input, Output = Input> {
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
-    const { jobTimeout = Infinity, schemaTimeout = 0 } = options;
+    const { jobTimeout = Infinity, progressTimeout, schemaTimeout = 0 } = options;
     checkMs('jobTimeout', jobTimeout);
     checkInteger('schemaTimeout', schemaTimeout, 0);
     this.#hasConsumer = true;
     const store = this.#store;
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
-    const settings = { concurrency, attempts, backoff, stopTimeout, jobTimeout, schemaTimeout, decode, run };
+    const limits = { jobTimeout, progressTimeout };
+    const settings = { concurrency, attempts, backoff, stopTimeout, limits, schemaTimeout, decode, run };
     const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
     let firstLease: string | undefined;
     let lastLease: Lease | undefined;

@@ -3,6 +3,7 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
+import { AbandonedCallbacks } from './abandoned-callbacks.js';
 import { awaitingCallSites } from './async-stack.js';
 import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -65,6 +66,7 @@ export function hasExpired(task: Task): boolean {
 export class RunningTasks {
   readonly closeCalls = new CloseCalls<Task>();
   readonly ownCallbacks = new OwnCallbacks();
+  readonly abandoned = new AbandonedCallbacks();
   readonly #running = new Set<Task>();
   /** The tasks that only start callbacks. */
   readonly #workers = new WeakSet<Task>();
@@ -229,6 +231,7 @@ export class RunningTasks {
   close(): void {
     this.#isClosed = true;
     this.#stopObserving?.();
+    this.abandoned.close();
   }
 
   /** Marks the recorded work as unfinished that is still running, and does not wait for `close`. */

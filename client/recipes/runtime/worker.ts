@@ -1,6 +1,7 @@
 /** Runs the background part of a registration, partition worker, queue consumer or feed consumer on its own lease. */
 import { isName, NAME_BYTES_MAX } from '#common/recipes/fields.js';
 import type { Lease, Leases } from '../../api/lease.js';
+import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
 import type { Watch } from '../../api/watch.js';
 import type { Caller, CallOptions, ClientState } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -44,7 +45,7 @@ export interface WorkDeps extends RecipeDeps {
 }
 
 /** The options that `partitions.run`, `queue.process` and `feed.consume` share. */
-export interface WorkerOptions extends DisconnectOptions, OutageOptions {
+export interface WorkerOptions extends DisconnectOptions, OutageOptions, ProgressOptions {
   /** The TTL of the lease in milliseconds, which is how long a dead process keeps its work. Default: 10,000. */
   readonly ttl?: number;
   /** Stops the work gracefully, as `client.close` does. The call then resolves. */
@@ -62,6 +63,7 @@ export const WORKER_OPTIONS: NamesOf<WorkerOptions> = {
   outageGrace: true,
   signal: true,
   stopTimeout: true,
+  progressTimeout: true,
 };
 
 interface WorkerSpec extends WorkerOptions {
@@ -214,6 +216,7 @@ export async function runWorker(
   const { signal } = spec;
   const { ttl } = leaseTermsOf(spec);
   checkStopTimeout(spec.stopTimeout);
+  checkProgressTimeout(spec.progressTimeout);
   deps.tasks.assertOpen();
   const stopping = new AbortController();
   const stop = (): void => stopping.abort(stopReason(`${spec.name} is stopping`));

@@ -87,6 +87,22 @@ describe.each(Object.entries(RECIPES))('a %s', (_kind, recipe: Recipe) => {
     expect(await run(body, async () => undefined)).toEqual(REPEATED);
   });
 
+  it('fails with the loss of a lock that it has stolen, which another run would steal back', async () => {
+    const { client, run, faults } = await setUp(recipe, {});
+    const body = () => client.locks.request('inner', { steal: true }, ({ signal }) => aborted(signal));
+    expect(await run(body, faults.steal)).toEqual(FAILED);
+  });
+
+  it('fails with a timeout that passes after its client has reconnected', async () => {
+    const { cluster, client, run } = await setUp(recipe, {});
+    const shortIsolation = async (): Promise<void> => {
+      cluster.isolate(client);
+      await cluster.advance(5_500);
+      cluster.heal();
+    };
+    expect(await run(() => client.barrier('b').enter({ count: 2, timeout: 9_000 }), shortIsolation)).toEqual(FAILED);
+  });
+
   it('fails with the loss of an outer lock, which another run would not get back', async () => {
     const { client, run, faults } = await setUp(recipe, {});
     const outer = await client.mutex('inner').acquire();
@@ -133,6 +149,56 @@ it.each([
     { timeLimit: 90_000 },
   );
   expect({ terms, end }).toEqual(expected);
+});
+
+it.each([
+  { cause: 'a nested loss', options: {}, aborts: true },
+  { cause: 'a nested loss', options: { restart: true }, aborts: true },
+  { cause: 'an own error', options: { restart: true }, aborts: true },
+  { cause: 'an own error', options: {}, aborts: false },
+])('aborts the signals of a term after $cause with $options only if lead continues', async (variant) => {
+  const { cluster, client, other, sleep } = await startWithClients();
+  const steal = () => other.locks.request('inner', { steal: true }, () => undefined);
+  let signals: AbortSignal[] | undefined;
+  const leading = client.election('e').lead(async (term) => {
+    signals ??= [term.signal, term.stopSignal, term.lostSignal];
+    await sleep(1_000);
+    await (variant.cause === 'an own error' ? throwOwn() : client.locks.request('inner', steal));
+  }, variant.options);
+  leading.catch(() => undefined);
+  await waitFor(cluster, () => signals !== undefined);
+  const seenBySuccessor = other.election('e').lead(() => signals?.map((signal) => signal.aborted));
+  expect(await cluster.advanceUntil(seenBySuccessor)).toEqual(Array(3).fill(variant.aborts));
+});
+
+it('records a cron run that returns in its outageGrace, although the grace period then ends', async () => {
+  const { cluster, client, sleep } = await startWithClients();
+  let runs = 0;
+  const options = { rule: '1 0 0 * * *', timezone: 'UTC', retries: 1, outageGrace: 20_000 };
+  await client.cron('c', options, () => ((runs += 1), sleep(15_000)));
+  await waitFor(cluster, () => runs > 0);
+  cluster.kill('m1');
+  await cluster.advance(45_000);
+  await cluster.recover();
+  await cluster.advance(30_000);
+  expect({ runs, history: await client.schedules.history('c') }).toMatchObject({
+    runs: 1,
+    history: [{ state: 'succeeded' }],
+  });
+});
+
+it.each([true, false])('warns of a feed function that returns after a stop only if it saw it: %s', async (sees) => {
+  const { cluster, sleep } = await startWithClients();
+  const warnings: string[] = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (message: string) => void warnings.push(message) };
+  const client = await cluster.connect('consumer', { logger });
+  void client.feed('f', { prefix: 'p/' }).consume(async ({ stopSignal }) => {
+    await sleep(2_000);
+    return sees && stopSignal.aborted;
+  });
+  await cluster.advance(1_000);
+  await cluster.advanceUntil(client.close());
+  expect(warnings).toEqual(sees ? [expect.stringContaining('has returned after it saw its stopSignal')] : []);
 });
 
 describe.each([8_000, 15_000, 24_000])('a jobTimeout of %d ms with outageGrace', (jobTimeout) => {

@@ -15,7 +15,7 @@ import {
 } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Client, type CronRun, type Term } from '../../../../client/index.js';
+import { Client, type CronRun, reportProgress, type Term } from '../../../../client/index.js';
 import {
   ClusterCron,
   currentLock,
@@ -29,7 +29,7 @@ import {
 } from '../../../../client/integrations/nestjs/index.js';
 import { startServer } from '../../../../server/index.js';
 import type { TestCluster } from '../../../../testing/index.js';
-import { aborted, errorOf, startWithClients, waitFor } from '../../fixture.js';
+import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.js';
 import { connectSettings } from '../../fixture-internals.js';
 import { numberSchema } from '../../recipes/contract/row.js';
 
@@ -370,9 +370,41 @@ describe('the NestJS decorator @LeaderOnly', () => {
     await cluster.advance(100_000);
     const pauses = terms.slice(1).map(({ at }, place) => Math.round((at - (terms[place]?.at ?? 0)) / 1_000));
     expect(pauses).toEqual([1, 2, 4, 8, 16, 30, 30]);
-    expect(terms.map(({ term }) => [term.state, term.stopSignal.aborted])).toEqual(terms.map(() => ['released', true]));
+    expect(terms.map(({ term }) => [term.state, term.stopSignal.aborted, term.signal.aborted])).toEqual(
+      terms.map(() => ['released', true, true]),
+    );
     expect(errors()).toHaveLength(terms.length);
     expect(errors()[0]).toContain('@LeaderOnly Failing.lead failed: no database');
+  });
+
+  it('applies progressTimeout until the method returns, as the other decorators do', async () => {
+    const limit = { progressTimeout: 5_000 };
+    const hang = (name: string, { signal }: { signal: AbortSignal }): Promise<never> => {
+      signal.addEventListener('abort', () => events.push(name));
+      return never();
+    };
+    class Stalling {
+      @LeaderOnly('idle', limit)
+      idle(term: Term): void {
+        void hang('idle', term);
+      }
+      @LeaderOnly('hung', limit)
+      lead(term: Term): Promise<void> {
+        return hang('term', term);
+      }
+      @ClusterCron('tick', { rule: '7 0 * * * *', timezone: 'UTC', ...limit })
+      tick(run: CronRun): Promise<void> {
+        return hang('run', run);
+      }
+      @WithLock('lock', limit)
+      async locked(): Promise<void> {
+        for (let step = 0; step < 3; step += 1) await sleep(4_000).then(() => reportProgress(currentLock()));
+        await hang('lock', currentLock());
+      }
+    }
+    void (await start({ client }, Stalling)).get(Stalling).locked();
+    await cluster.advance(30_000);
+    expect(events).toEqual(['term', 'run', 'lock']);
   });
 
   it('does not call the method again while its call from a lost leadership term is still running', async () => {

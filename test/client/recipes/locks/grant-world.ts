@@ -87,7 +87,7 @@ export class GrantWorld {
       caller: this.#caller,
       leaseKeeper: { release: ignore },
       tasks: new RunningTasks(),
-      state: () => 'connected',
+      state: () => 'connected' as const,
       timeoutMs: CALL_MS,
     };
     const reconnectMs = variant.isBound ? 100 : undefined;

@@ -132,7 +132,11 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     test: { file: 'test/client/recipes/lasting-work.slow.test.ts', title: 'ends a hung run' },
     hazard: 'A hung run makes its schedule skip all later runs.',
     replacements: [
-      { file: 'client/recipes/cron/perform.ts', find: 'task, jobTimeout }', replace: 'task, jobTimeout: Infinity }' },
+      {
+        file: 'client/recipes/cron/perform.ts',
+        find: 'startWatchdog(deps, limits,',
+        replace: 'startWatchdog(deps, {},',
+      },
     ],
   },
 ];

@@ -1,0 +1,67 @@
+/** The public side of the option `progressTimeout`. `recipes/runtime/watchdog.ts` enforces the limit. */
+import { hasMethod, wrongType } from '../core/argument-types.js';
+import { invalid } from '../core/numbers.js';
+import { type OptionPolicy, warnOrThrow } from '../core/option-names.js';
+import { propertyOf, type QuorateError } from '../core/quorate-error.js';
+
+/** The option of every call that runs a callback under a lock. */
+export interface ProgressOptions {
+  /**
+   * How many milliseconds the callback may run without a call of {@link reportProgress}. Then its signals abort, the
+   * work counts as failed, and another process can take over. The client cannot interrupt the callback, so its effects
+   * must be fenced or idempotent. Default: no limit.
+   */
+  readonly progressTimeout?: number | undefined;
+}
+
+/** A global symbol, because `reportProgress` can come from another copy of this package. */
+const ON_PROGRESS = Symbol.for('@quorate/client/on-progress');
+
+/**
+ * Restarts the `progressTimeout` of the callback that received `handle`: a lock, term, job, partition, cron run, or the
+ * batch or claim of a feed. It sends no request, and does nothing without the option or after a stall.
+ *
+ * @throws INVALID_ARGUMENT if `handle` is none of these.
+ * @example
+ * ```ts
+ * await client.election('indexer').lead(async (term) => {
+ *   while (!term.stopSignal.aborted) {
+ *     await indexNextBatch(term.token);
+ *     reportProgress(term);
+ *   }
+ * }, { restart: true, progressTimeout: 60_000 });
+ * ```
+ */
+export function reportProgress(handle: { assertHeld(): void } | { readonly grant: { assertHeld(): void } }): void {
+  const owner = hasMethod(handle, 'assertHeld') ? handle : propertyOf(handle, 'grant');
+  if (!hasMethod(owner, 'assertHeld'))
+    throw wrongType('reportProgress takes a lock, term, job, partition, cron run or batch', handle);
+  const listener: unknown = Reflect.get(owner as object, ON_PROGRESS);
+  if (typeof listener === 'function') listener();
+}
+
+/** Makes `reportProgress(handle)` call `listener` instead of any earlier listener. */
+export function onProgress(handle: object, listener: () => void): void {
+  Object.defineProperty(handle, ON_PROGRESS, { value: listener, configurable: true });
+}
+
+/** Throws INVALID_ARGUMENT unless the option is absent or above 0. */
+export function checkProgressTimeout(ms: unknown): void {
+  if (!isLimit(ms ?? Infinity)) throw invalidLimit(ms);
+}
+
+/** Returns the option of a method that ignored it in earlier releases. A wrong value there is only a warning. */
+export function progressTimeoutOf(policy: OptionPolicy, { progressTimeout }: ProgressOptions): number {
+  const ms = progressTimeout ?? Infinity;
+  if (isLimit(ms)) return ms;
+  warnOrThrow(policy, 'progressTimeout', invalidLimit(ms));
+  return Infinity;
+}
+
+function isLimit(ms: unknown): boolean {
+  return typeof ms === 'number' && ms > 0;
+}
+
+function invalidLimit(ms: unknown): QuorateError {
+  return invalid('progressTimeout must be above 0, in milliseconds', ms);
+}
