@@ -13,6 +13,7 @@ const EVENT_TONES: Readonly<Record<string, Tone>> = {
   'grant-expired': 'warning',
   'grant-revoked': 'warning',
   'grant-forced': 'warning',
+  'grant-stalled': 'warning',
   'grants-lost': 'warning',
   'leases-expired': 'warning',
   'leases-waiting': 'warning',
@@ -29,6 +30,7 @@ const LOSS_CAUSES: Readonly<Record<string, string>> = {
   'grant-expired': 'lease expired',
   'grant-revoked': 'lease revoked',
   'grant-forced': 'forced',
+  'grant-stalled': 'stalled',
 };
 
 export const events: View = async (request) => {

@@ -5,6 +5,7 @@ import {
   type Deadlock,
   deadlockText,
   describeClient,
+  failuresText,
   findDeadlocks,
   formatBytes,
   isListed,
@@ -12,6 +13,7 @@ import {
   type Queue,
   type QueueEntry,
   readContendedQueues,
+  readFailingElections,
   readGrantPage,
   usageError,
 } from '../../ctl/inspect/index.js';
@@ -35,6 +37,7 @@ import { type Act, bytesOfId, encodeName, type Request, type View } from './requ
 const ORDERS = { name: GrantOrder.NAME, waiters: GrantOrder.MOST_AWAITED, oldest: GrantOrder.OLDEST } as const;
 const MATCHES_MAX = 200;
 const DEADLOCKS_MAX = 10;
+const FAILING_ELECTIONS_MAX = 10;
 const ENDS: Readonly<Record<FormerHolder['end'], Cell>> = {
   released: state('neutral', 'released'),
   expired: state('warning', 'lease expired'),
@@ -46,6 +49,7 @@ export const locks: View = async (request) => {
   const order = request.oneOf('order', ['name', 'waiters', 'oldest']);
   const isSearch = request.text('search') !== '';
   const { notices, ...page } = await (isSearch ? searchPage : listPage)(request, order);
+  const failing = await failingElectionNotices(request, (name) => name.includes(request.text('search')));
   const rows = table({
     title: request.access.isRoot ? 'Locks and elections' : 'Locks and elections that you may read',
     ...page,
@@ -79,7 +83,7 @@ export const locks: View = async (request) => {
       },
       NAMESPACE_FILTER,
     ],
-    blocks: [...(await deadlockNotices(request, () => true)), ...notices, rows],
+    blocks: [...(await deadlockNotices(request, () => true)), ...failing, ...notices, rows],
   };
 };
 
@@ -144,6 +148,21 @@ async function deadlockNotices(
     .map((cycle) => notice('warning', 'Possible deadlock', deadlockText(cycle)));
 }
 
+/** A failing election is mostly absent from the table, because its candidates wait in their backoff. */
+async function failingElectionNotices(
+  request: Request,
+  isWanted: (fullName: Buffer) => boolean,
+): Promise<readonly Notice[]> {
+  const { admin, namespace } = request.cluster;
+  return (await readFailingElections(admin, namespace))
+    .filter(({ fullName }) => isWanted(fullName))
+    .slice(0, FAILING_ELECTIONS_MAX)
+    .map((election) => {
+      const link = code(election.fullName, request.to('lock', { name: encodeName(election.fullName) }));
+      return notice('warning', 'Failing election', link, failuresText(election));
+    });
+}
+
 export const lock: View = async (request) => {
   const fullName = bytesOfId(request.required('name'));
   const { queues } = await readGrantPage(request.cluster.admin, { name: fullName });
@@ -183,6 +202,7 @@ export const lock: View = async (request) => {
     parents: [{ text: 'Locks and elections', to: request.to('locks') }],
     blocks: [
       ...(await deadlockNotices(request, isInCycle)),
+      ...(await failingElectionNotices(request, (name) => name.equals(fullName))),
       holders,
       waiters,
       ...historyOf(request, fullName, granted),

@@ -1,20 +1,57 @@
 /** The `elections` commands. */
 import type { Observation } from '@quorate/client';
 import type { Cluster } from '../inspect/cluster.js';
-import { ageText, findQueues, queueJson, splitFullName, describeClient } from '../inspect/grants.js';
+import {
+  ageText,
+  emptyQueue,
+  findQueues,
+  type Queue,
+  queueJson,
+  splitFullName,
+  describeClient,
+} from '../inspect/grants.js';
 import { allAddresses, localReadNote } from '../inspect/members.js';
 import { readRenewals } from '../inspect/leases.js';
+import { failuresText, readFailingElections, type StuckWork } from '../inspect/stuck.js';
 import { Failure, ignore, ignoreUnimplemented } from '../core/failure.js';
+import type { Column } from '../output/grid.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
 import { forceRelease, queuesInUse, queueText, showEtcdQueue } from './locks.js';
 import { warnOfConflict, warnOfFullName } from './name-warnings.js';
 
+/** An election, with its failures if its last terms ended with an error. */
+type Election = Queue & { readonly failing?: StuckWork | undefined };
+
+/** Returns the failing elections. They have no candidates while all of those wait in their backoff. */
+async function failingElections({ admin, namespace }: Cluster): Promise<readonly Election[]> {
+  const failures = await readFailingElections(admin, namespace);
+  return failures.map((failing) => ({ ...emptyQueue(failing.fullName, namespace), failing }));
+}
+
+function withFailures(queue: Queue, failing: readonly Election[]): Election {
+  return { ...queue, failing: failing.find(({ fullName }) => fullName.equals(queue.fullName))?.failing };
+}
+
+function electionJson({ failing, ...queue }: Election): object {
+  if (failing === undefined) return queueJson(queue);
+  const { count: terms, client, error } = failing;
+  return { ...queueJson(queue), failing: { terms, client, error } };
+}
+
+const FAILING: Column<Election> = { title: 'FAILING', of: ({ failing }) => failing && failuresText(failing) };
+
 export const ls: Command = async (call) => {
   const { queues, note } = await queuesInUse(call);
-  return listView({
-    rows: queues.filter(({ kind }) => kind === 'election'),
+  const failing = await failingElections(await call.cluster());
+  const inUse = queues.filter(({ kind }) => kind === 'election').map((queue) => withFailures(queue, failing));
+  const inBackoff = failing.filter(
+    ({ name, fullName }) => name.startsWith(call.args[0] ?? '') && !inUse.some((one) => one.fullName.equals(fullName)),
+  );
+  const rows = [...inUse, ...inBackoff].sort((a, b) => a.fullName.compare(b.fullName));
+  return listView<Election>({
+    rows,
     columns: [
       { title: 'NAME', of: ({ name }) => name },
       { title: 'LEADER', of: ({ granted: [leader] }) => leader && describeClient(leader) },
@@ -22,9 +59,10 @@ export const ls: Command = async (call) => {
       { title: 'TERM', of: ({ granted: [leader] }) => leader?.token },
       { title: 'LEADS', of: ({ granted: [leader] }) => leader && ageText(leader) },
       { title: 'CANDIDATES', of: ({ waitingCount }) => waitingCount },
+      ...(rows.some((row) => row.failing !== undefined) ? [FAILING] : []),
     ],
     raw: ({ name }) => name,
-    json: queueJson,
+    json: electionJson,
     none: 'no elections',
     note,
   });
@@ -36,17 +74,23 @@ export const show: Command = async (call) => {
   const { admin } = await call.cluster();
   const found = await findQueues(await call.cluster(), name, ['election'], isLocal).catch(ignoreUnimplemented);
   if (found !== undefined) await warnOfConflict(call);
-  const [queue] = found?.queues ?? [];
+  const failing = found === undefined ? [] : await failingElections(await call.cluster());
+  const [inUse] = found?.queues ?? [];
+  const queue = inUse === undefined ? failing.find((one) => one.name === name) : withFailures(inUse, failing);
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
   const renewals = await readRenewals(admin, leases, await allAddresses(await call.cluster()));
   return {
-    json: { ...queueJson(queue), renewals: Object.fromEntries(renewals) },
-    text: () => queueText(queue, renewals),
+    json: { ...electionJson(queue), renewals: Object.fromEntries(renewals) },
+    text: () => queueText(queue, renewals) + failingLine(queue),
     raw: () => rawLines(queue.granted.map(({ value }) => value)),
     note: isLocal && found !== undefined ? await localReadNote(admin, found.member) : undefined,
   };
 };
+
+function failingLine({ failing }: Election): string {
+  return failing === undefined ? '' : `\n\nFailing: ${oneLine(failuresText(failing))}`;
+}
 
 export const observe: Command = async (call) => {
   const { args, opts, output, cluster, signal } = call;

@@ -192,7 +192,15 @@ export function splitFullName(text: string, kinds: readonly QueueKind[]): FullNa
   return { namespace, kind: kind as QueueKind, name };
 }
 
-function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue, namespace: string): Queue {
+/** Returns the queue of a lock or election that has no holder and no waiter. Its name is relative to `namespace`. */
+export function emptyQueue(fullName: Buffer, namespace = ''): Queue {
+  return { ...queueFrom({ name: fullName, granted: [], waiting: [], waitingCount: 0 }, namespace), isAlias: false };
+}
+
+function queueFrom(
+  { name, granted, waiting, waitingCount }: Pick<GrantQueue, 'name' | 'granted' | 'waiting' | 'waitingCount'>,
+  namespace: string,
+): Queue {
   const relative = name.subarray(Buffer.byteLength(namespace));
   const text = tryDecodeUtf8(relative) ?? relative.toString('latin1');
   const parts = splitFullName(text, [...lockKinds, 'election']);

@@ -57,3 +57,4 @@ export { prefixRange, singleKey } from './ranges.js';
 export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
 export { displayedState, listSchedules, openSchedule, readCurrentRun } from './schedules.js';
 export { type ServiceInfo, services } from './services.js';
+export { failuresText, readFailingElections } from './stuck.js';

@@ -1,10 +1,10 @@
 /** Reads what a member has found out about stuck work, and the ages of revisions. */
 import type { Admin } from '@quorate/client';
-import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { ignoreUnimplemented } from '../core/failure.js';
+import { DiagnosisDefinition, type StuckRequest } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { ignore, ignoreUnimplemented } from '../core/failure.js';
 import { formatBytes } from '../output/text.js';
 
-/** A problem of a schedule, queue, feed or partition set. `StuckWork` in diagnosis.proto describes the fields. */
+/** A problem of a lock, election, schedule, queue, feed or partition set. `StuckWork` in diagnosis.proto describes the fields. */
 export interface StuckWork {
   readonly code: string;
   readonly namespace: string;
@@ -13,6 +13,10 @@ export interface StuckWork {
   readonly ageMs: number;
   readonly client: string;
   readonly error: string;
+  readonly subject: string;
+  readonly token: number;
+  /** The namespace and the name as bytes. For a lock or election, it is the name under which the members store it. */
+  readonly fullName: Buffer;
 }
 
 export interface StuckReport {
@@ -24,8 +28,25 @@ export interface StuckReport {
 type Options = { readonly endpoint?: string; readonly timeout?: number };
 
 /** Returns the stuck work that the user may read, or only that of one `feed`, which is a full name. */
-export async function readStuckWork(admin: Admin, feed = '', options: Options = {}): Promise<StuckReport> {
-  const request = { feed: Buffer.from(feed) };
+export function readStuckWork(admin: Admin, feed = '', options: Options = {}): Promise<StuckReport> {
+  return read(admin, { feed: Buffer.from(feed) }, options);
+}
+
+/** Returns the elections of a namespace whose last terms ended with an error. Older members report none. */
+export async function readFailingElections(admin: Admin, namespace = ''): Promise<readonly StuckWork[]> {
+  // An older member runs all its checks for this request, and limits how many of them run at a time.
+  const report = await read(admin, { electionsOnly: true }, {}).catch(ignore('TOO_MANY_REQUESTS'));
+  return (report?.work ?? []).filter(
+    ({ code, fullName }) => code === 'election-failing' && fullName.indexOf(namespace) === 0,
+  );
+}
+
+/** Describes the failures of an election. */
+export function failuresText({ count, client, error }: StuckWork): string {
+  return `the last ${count} terms ended with an error, most recently${client && ` on ${client}`}: ${error}`;
+}
+
+async function read(admin: Admin, request: Partial<StuckRequest>, options: Options): Promise<StuckReport> {
   const answer = await admin.rpc.read(DiagnosisDefinition, 'stuck', request, options).catch(ignoreUnimplemented);
   if (answer === undefined) return { work: [], gap: 'the check needs a member of release 0.3.0 or later' };
   const work = answer.response.work.map((one) => ({
@@ -33,6 +54,8 @@ export async function readStuckWork(admin: Admin, feed = '', options: Options = 
     namespace: formatBytes(one.namespace),
     name: formatBytes(one.name),
     ageMs: Number(one.ageMs),
+    token: Number(one.token),
+    fullName: Buffer.concat([one.namespace, one.name]),
   }));
   const gap = 'a member checks 5,000 objects of each kind, and lists 50 problems of each kind';
   return { work, gap: answer.response.more ? gap : undefined };

@@ -219,3 +219,30 @@ groups:
         annotations:
           summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has partition sets with unowned partitions: {{ $value }}."
           description: "`quoratectl doctor` names the sets. Check their workers."
+      - alert: QuoratePartitionsFailing
+        expr: max by (namespace, job) (quorate_work_stuck{problem="partitions-failing"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has partition sets whose runs keep ending with an error: {{ $value }}."
+          description: "`quoratectl doctor` names the sets, a worker and its error."
+      - alert: QuorateElectionFailing
+        expr: max by (namespace, job) (quorate_work_stuck{problem="election-failing"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has elections whose last three terms or more ended with an error: {{ $value }}."
+          description: "`quoratectl doctor` names the elections and their last error."
+      - alert: QuorateLockBlocked
+        expr: max by (namespace, job) (quorate_work_stuck{problem="lock-blocked"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has locks whose requests keep timing out behind one holder: {{ $value }}."
+          description: "`quoratectl doctor` names the locks and their holders. Restart a holder that hangs."
+      - alert: QuorateWorkStalled
+        expr: max by (namespace, job) (quorate_work_stuck{problem="work-stalled"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has locks, queues or partition sets whose callback stalled in the last ten minutes: {{ $value }}."
+          description: "`quoratectl doctor` names the work and the client. Restart a client whose callback still hangs."

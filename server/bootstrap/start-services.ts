@@ -8,7 +8,6 @@ import { TransportTap } from '../member/diagnosis/transport-tap.js';
 import type { InitialRoot } from '../member/auth/initial-root.js';
 import { MemberHealth } from '../member/health.js';
 import { KvMember } from '../member/kv-member.js';
-import { WorkMonitor } from '../member/work/work-monitor.js';
 import { FirstElection } from '../membership/first-election.js';
 import { LearnerPromotion } from '../membership/learner-promotion.js';
 import { MissingMembers } from '../membership/missing-members.js';
@@ -26,6 +25,7 @@ import { createInitialRoot } from '../wiring/initial-root.js';
 import { type Maintenance, maintenanceOf } from '../wiring/maintenance.js';
 import type { NodeParts } from '../wiring/parts.js';
 import { createTokenSharing } from '../wiring/token-scheme.js';
+import { createWorkChecks } from '../wiring/work-checks.js';
 import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
 import type { SplitGuard } from './split-guard.js';
@@ -120,7 +120,7 @@ export async function buildServices(
   const failedChecks = async () => health?.failedChecks() ?? [];
   const diagnosis = createDiagnosis(context, parts, maintenance, () => gate?.isOpen === false, failedChecks);
   const build = { version: ownVersion(), node: process.versions.node, store: engine };
-  const work = new WorkMonitor({ node, recipes: member.recipes, times, clock });
+  const { work, outcomes } = createWorkChecks(context, parts, times, diagnosis);
   page.attach({ guard, node, member, space, times, work, store, transport, heartbeatMs, quotaBytes, build });
   const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
   const tokenSharing = createTokenSharing(context, parts);
@@ -128,7 +128,7 @@ export async function buildServices(
   try {
     gate = createInitialRoot(context, parts);
     health = new MemberHealth(node, systemClock, () => diskCalls.longestMs, gate, missing);
-    clients = await openClientPort(context, parts, { diagnosis, work, gate, tokenSharing });
+    clients = await openClientPort(context, parts, { diagnosis, work, outcomes, gate, tokenSharing });
   } catch (error) {
     await transport.stop();
     throw error;
@@ -136,7 +136,7 @@ export async function buildServices(
 
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
   const promotions = new LearnerPromotion(node, member.admin, clock);
-  const tasks = [stats.loopDelays, firstElection, promotions, ...maintenance.tasks, diagnosis];
+  const tasks = [stats.loopDelays, firstElection, promotions, ...maintenance.tasks, diagnosis, outcomes];
   if (tokenSharing !== undefined) tasks.push(tokenSharing);
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
   const clientUrls = clients.addresses.map(({ url }) => url);

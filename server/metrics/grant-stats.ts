@@ -77,6 +77,8 @@ export class GrantStats {
   readonly waits = distributions();
   readonly holds = distributions();
   readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, gave_up: 0 };
+  /** Called when a client has withdrawn a waiter, after a timeout or a cancellation. The state no longer has the waiter. */
+  onWithdrawn: ((waiter: GrantEntry, kind: GrantKind) => void) | undefined;
   readonly #clock: Pick<Clock, 'now' | 'wallTime'>;
   /** The waiting acquire requests by arrival number (`place`), oldest first. */
   readonly #waiting = new Map<number, Times>();
@@ -176,6 +178,8 @@ export class GrantStats {
 
   #ended(place: number, loss: LossCause | undefined, now: number, isCounted: boolean): void {
     const held = this.#held.get(place);
+    const waiter = this.#waiting.get(place);
+    if (waiter !== undefined && loss === undefined) this.onWithdrawn?.(waiter.entry, waiter.kind);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
     if (held !== undefined) this.#remember({ held: withFewNames(held), until: now, end: loss ?? 'released' });
     if (!isKnown || !isCounted) return;

@@ -1,5 +1,5 @@
 /**
- * Metrics of queues, schedules, feeds and partition sets, which stay available while their clients are dead. They are
+ * Metrics of queues and of stuck work, which stay available while their clients are dead. They are
  * totals: names are not labels, because their number is unbounded and /metrics needs no login. Only the leader reports them.
  */
 import type { WorkReport } from '../member/work/work-monitor.js';
@@ -20,9 +20,11 @@ export function addWorkMetrics(metrics: MetricSet, { node, work }: Sources): voi
       PROBLEM_CODES.map((problem) => [{ problem }, read(stuck.filter(({ code }) => code === problem))]),
     );
   add('quorate_work_jobs', 'Jobs in all queues, by state.', ({ jobs }) => byLabel('state', jobs));
-  byProblem('quorate_work_stuck', 'Schedules, queues, feeds or partition sets with a problem.', ({ length }) => length);
-  byProblem('quorate_work_stuck_items', 'Runs, jobs, feeds or partitions that a problem affects.', (problems) =>
-    problems.reduce((sum, { count }) => sum + count, 0),
+  byProblem('quorate_work_stuck', 'Locks, elections and other recipes with a problem.', ({ length }) => length);
+  byProblem(
+    'quorate_work_stuck_items',
+    'Requests, terms, runs, jobs, feeds or partitions that a problem affects.',
+    (problems) => problems.reduce((sum, { count }) => sum + count, 0),
   );
   byProblem('quorate_work_stuck_seconds', 'Longest duration of a problem.', (problems) =>
     problems.reduce((most, { ageMs }) => Math.max(most, ageMs / 1000), 0),

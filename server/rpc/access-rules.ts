@@ -98,6 +98,7 @@ add(DiagnosisDefinition, {
   renewals: 'rootHere',
   ownedLeases: 'root',
   stuck: 'userHere',
+  report: 'userHere',
   revisionAges: 'userHere',
   collect: 'userHere',
 });

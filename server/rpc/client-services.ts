@@ -32,7 +32,7 @@ import { serveCoordination } from './coordination/coordination-service.js';
 import { serveElections } from './coordination/election-service.js';
 import { type ReportExchange, serveDiagnosis } from './admin/diagnosis-service.js';
 import { serveKeyspace } from './admin/keyspace-service.js';
-import { serveWork, type WorkSource } from './admin/work-service.js';
+import { type OutcomeSink, serveWork, type WorkSource } from './admin/work-service.js';
 import { serveKv } from './kv/kv-service.js';
 import { serveRangeStream } from './kv/range-stream.js';
 import { LeaderLoss } from './call/leader-loss.js';
@@ -70,6 +70,8 @@ export interface ClientServicesOptions {
   readonly diagnosis: Diagnosis;
   /** Finds stuck work. Default: none is reported. */
   readonly work?: WorkSource;
+  /** Receives the outcomes that clients report. Default: they are discarded. */
+  readonly outcomes?: OutcomeSink;
   /** Exchanges diagnosis reports with the peers. Default: every peer is reported as not connected. */
   readonly peerReports?: ReportExchange;
   /** The storage quota for keys and their history. Default: 0, which means no quota. */
@@ -141,7 +143,7 @@ export function registerClientServices(
   serveBackups({ ...deps, member: member.admin });
   serveAuth(calls, auth);
   serveDiagnosis(calls, diagnosis, options.peerReports);
-  serveWork(calls, options.work);
+  serveWork(calls, options.work, options.outcomes);
   const fragmentBytes = options.maxRequestBytes + receiveOverheadBytes;
   serveWatches({
     ...deps,

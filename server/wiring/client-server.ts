@@ -9,10 +9,12 @@ import { receiveOverheadBytes } from '../rpc/client-services.js';
 import { DEFAULT_CLUSTER_TOKEN } from '../config/config-options.js';
 import type { TokenSharing } from '../member/auth/token-sharing.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
+import type { ReportedWork } from '../member/work/reported-work.js';
 import type { WorkMonitor } from '../member/work/work-monitor.js';
 import { createMemberServices } from '../member/member-services.js';
 import { consoleOpener, type ConsoleSources, performTask } from './console-access.js';
 import type { NodeParts, ProcessParts } from './parts.js';
+import { outcomesFromWire } from '../rpc/admin/work-outcomes.js';
 import type { StartGate } from '../rpc/call/start-gate.js';
 import { type ClientServer, startClientServer } from '../rpc/client-server.js';
 import { WatchCalls } from '../rpc/watch/watch-service.js';
@@ -21,6 +23,7 @@ import { nodeSecrets } from '../secrets/node-secrets.js';
 interface ClientPortParts {
   readonly diagnosis: NodeDiagnosis;
   readonly work: WorkMonitor;
+  readonly outcomes: ReportedWork;
   readonly gate: StartGate | undefined;
   readonly tokenSharing: TokenSharing | undefined;
 }
@@ -28,7 +31,7 @@ interface ClientPortParts {
 export function openClientPort(
   { certificates, probes, heap, stats, page, tokens, clock, logger }: ProcessParts,
   { config, clusterId, transport, random, node, member }: NodeParts,
-  { diagnosis, work, gate, tokenSharing }: ClientPortParts,
+  { diagnosis, work, outcomes, gate, tokenSharing }: ClientPortParts,
 ): Promise<ClientServer> {
   const { electionTimeoutMs: electionMs, console: mode = 'auto' } = config;
   const { leases, sessions, grants, auth } = createMemberServices({
@@ -60,10 +63,10 @@ export function openClientPort(
     logger,
   };
   // The consoles of other members need this even if this member serves none.
-  transport.reports.acceptTasks(async (task) => ({
-    ...(await performTask(sources, task)),
-    ...tokenSharing?.receive(task),
-  }));
+  transport.reports.acceptTasks(async (task) => {
+    outcomes.fromPeer(outcomesFromWire(task.outcomes));
+    return { ...(await performTask(sources, task)), ...tokenSharing?.receive(task) };
+  });
   return startClientServer({
     member,
     watches: member,
@@ -101,6 +104,7 @@ export function openClientPort(
     watchProgressIntervalMs: config.watchProgressIntervalMs,
     diagnosis,
     work,
+    outcomes,
     peerReports: transport.reports,
     quotaBytes: config.quotaBackendBytes,
     stats: stats.calls,

@@ -1,19 +1,22 @@
-/** Turns the stuck schedules, queues, feeds and partition sets that a member reports into findings. */
+/** Turns the stuck work that a member reports into findings. */
 import { shellWord } from '#common/format.js';
 import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { formatDuration } from '../../core/duration.js';
-import { pluralize } from '../../output/text.js';
-import type { StuckWork } from '../stuck.js';
+import { encodeName, pluralize } from '../../output/text.js';
+import { emptyQueue } from '../grants.js';
+import { failuresText, type StuckWork } from '../stuck.js';
 import type { ClusterView } from './cluster-view.js';
 import { type Finding, shortName, type Subject } from './finding.js';
 
 const DIRECTORIES = { schedule: 'cron/', queue: 'queue/', feed: 'feed/', 'partition-set': 'partitions/' } as const;
+const SUBJECTS = ['lock', 'schedule', 'queue', 'feed', 'partition-set'] as const;
 
 /** A problem, with its object's name in full, shortened and quoted for a shell, and with its age as text. */
 type Facts = StuckWork & Readonly<Record<'short' | 'word' | 'age', string>>;
 
 interface Kind {
-  readonly subject: Subject['kind'] & keyof typeof DIRECTORIES;
+  /** Default: the member names the kind of object. */
+  readonly subject?: (typeof SUBJECTS)[number];
   readonly describe: (facts: Facts) => Pick<Finding, 'headline' | 'what' | 'effect' | 'advice'>;
 }
 
@@ -86,6 +89,42 @@ const KINDS: Readonly<Record<string, Kind>> = {
         : `check the workers, which \`quoratectl partitions show ${word}\` lists. Free an orphaned partition with \`quoratectl partitions release ${word} INDEX\``,
     }),
   },
+  'partitions-failing': {
+    subject: 'partition-set',
+    describe: ({ name, short, word, count, client, error, age }) => ({
+      headline: `${short} has ${pluralize(count, 'failing partition')}`,
+      what: `the runs of ${pluralize(count, 'partition')} of ${name} have ended with an error for ${age}, most recently${client && ` on ${client}`} for ${error}`,
+      effect: 'the work of these partitions is not being done. They stay with their workers, which start them again',
+      advice: `check the log of that client. If only one worker fails, stop it, and its partitions move. \`quoratectl partitions show ${word}\` lists the owners`,
+    }),
+  },
+  'election-failing': {
+    subject: 'lock',
+    describe: (facts) => ({
+      headline: `the leaders of ${facts.short} keep failing`,
+      what: `the leaders of the election ${facts.name} keep failing: ${failuresText(facts)}`,
+      effect: 'the work of the leader is not being done',
+      advice: 'check the log of that client. If the election is no longer used, this finding ends after a day',
+    }),
+  },
+  'lock-blocked': {
+    subject: 'lock',
+    describe: ({ name, short, word, count, client, token, age }) => ({
+      headline: `requests for ${short} keep timing out`,
+      what: `${pluralize(count, 'request')} for the lock ${name} timed out within ${age}, all behind its holder ${client}`,
+      effect: 'the work of these requests is not being done',
+      advice: `check that process. If its callback hangs, restart it or run \`quoratectl locks force ${word} --token ${token}\`. The option progressTimeout ends such a hold by itself`,
+    }),
+  },
+  'work-stalled': {
+    describe: ({ name, short, count, client, age }) => ({
+      headline: `a callback of ${short} has stalled`,
+      what: `${pluralize(count, 'callback')} of ${name} stalled in the last ${age}, most recently${client && ` on ${client}`}`,
+      effect: 'the client has aborted the callback, which may still be running',
+      advice:
+        'find out what the callback waited for, and restart that process if it still hangs. If the callback is only slow, raise progressTimeout or jobTimeout. This finding ends ten minutes after the last stall',
+    }),
+  },
 };
 
 export function workFindings({ stuck }: ClusterView): readonly Finding[] {
@@ -95,13 +134,21 @@ export function workFindings({ stuck }: ClusterView): readonly Finding[] {
 
 /** Returns nothing for a code of a later release. */
 function findingOf(work: StuckWork): readonly Finding[] {
-  const { code, namespace, ageMs } = work;
+  const { code, ageMs } = work;
   const kind = KINDS[code];
-  if (kind === undefined) return [];
-  const own = kind.subject === 'schedule' ? unescapeScheduleName(work.name) : work.name;
-  const name = namespace === '' ? own : namespace + DIRECTORIES[kind.subject] + own;
+  const subjectKind = kind?.subject ?? SUBJECTS.find((known) => known === work.subject);
+  if (kind === undefined || subjectKind === undefined) return [];
+  const name = nameOf(subjectKind, work);
+  const subject: Subject = { kind: subjectKind, name: subjectKind === 'lock' ? encodeName(work.fullName) : name };
   const facts = { ...work, name, short: shortName(name), word: shellWord(name), age: formatDuration(ageMs) };
-  return [{ level: 'warning', code, ...kind.describe(facts), subjects: [{ kind: kind.subject, name }] }];
+  return [{ level: 'warning', code, ...kind.describe(facts), subjects: [subject] }];
+}
+
+/** Returns the name that the commands of quoratectl take. */
+function nameOf(kind: (typeof SUBJECTS)[number], { namespace, name, fullName }: StuckWork): string {
+  if (kind === 'lock') return emptyQueue(fullName).name;
+  const own = kind === 'schedule' ? unescapeScheduleName(name) : name;
+  return namespace === '' ? own : namespace + DIRECTORIES[kind] + own;
 }
 
 function incomplete(gap: string): Finding {

@@ -27,6 +27,7 @@ export type EventKind =
   | 'grant-expired'
   | 'grant-revoked'
   | 'grant-forced'
+  | 'grant-stalled'
   | 'grants-lost'
   | 'leases-expired'
   | 'leases-waiting'

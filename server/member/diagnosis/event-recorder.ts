@@ -17,7 +17,7 @@ import type { ClusterEvents, EventOrigin } from './cluster-events.js';
 import type { Contact, Contacts } from './contacts.js';
 import { durationText, nameIn } from './format.js';
 import { lossCause } from './loss-cause.js';
-import { LostLocks } from './lost-locks.js';
+import { type LostHolder, LostLocks } from './lost-locks.js';
 
 export interface EventRecorderDeps {
   readonly node: Pick<
@@ -136,6 +136,10 @@ export class EventRecorder extends PeriodicTask {
     if (!this.#failures.isDue(name)) return;
     const reason = messageOf(error);
     this.#deps.events.add('snapshot-failed', `${name} is far behind, and sending it a snapshot failed: ${reason}`);
+  }
+
+  callbackStalled(holder: LostHolder): void {
+    this.#lostLocks.add([holder], 'stalled', { logIndex: 0, user: '' });
   }
 
   protected check(): void {

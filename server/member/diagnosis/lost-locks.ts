@@ -19,13 +19,17 @@ export interface LostLocksDeps {
 }
 
 /** A steal is a `grant-forced` event with its own text. */
-type Cause = LossCause | 'stolen';
+type Cause = LossCause | 'stolen' | 'stalled';
+
+/** For a stalled job or partition, the name is that of the queue or partition set. */
+export type LostHolder = Pick<GrantEntry, 'attempt' | 'names' | 'metadata' | 'token'>;
 
 const TEXTS: Readonly<Record<Cause, string>> = {
   expired: 'a lock or leadership ended, because its lease expired',
   revoked: 'a lock or leadership ended, because its lease was revoked',
   forced: 'an operator forcibly released a grant',
   stolen: 'a client stole a lock from its holder',
+  stalled: 'a callback stalled, and its client aborted it',
 };
 
 /** The period of the rate limits, and the minimum interval between two summaries. */
@@ -59,7 +63,7 @@ export class LostLocks {
     this.#deps = deps;
   }
 
-  add(holders: readonly GrantEntry[], cause: Cause, origin: EventOrigin): void {
+  add(holders: readonly LostHolder[], cause: Cause, origin: EventOrigin): void {
     const now = this.#deps.clock.now();
     if (now - this.#windowStart >= WINDOW_MS) {
       this.#windowStart = now;
@@ -110,7 +114,7 @@ export class LostLocks {
     return true;
   }
 
-  #report(lock: ByteString, { metadata, token }: GrantEntry, cause: Cause, origin: EventOrigin): void {
+  #report(lock: ByteString, { metadata, token }: LostHolder, cause: Cause, origin: EventOrigin): void {
     const { events, logger } = this.#deps;
     const [name, client] = [shown(lock), shown(metadata)];
     const names = `${JSON.stringify(name)}, token ${token}${client === '' ? '' : `, client ${JSON.stringify(client)}`}`;

@@ -28,6 +28,7 @@ import {
 } from './diagnosis.js';
 import { Elections } from './elections.js';
 import { LeaderlessLog } from './leaderless-log.js';
+import type { LostHolder } from './lost-locks.js';
 import { LoadHistory, type LoadPeriod } from './load-history.js';
 import type { TransportTap } from './transport-tap.js';
 import { SlowCauses } from './slow-causes.js';
@@ -158,6 +159,10 @@ export class NodeDiagnosis implements Diagnosis {
   historyCompacted({ resource, share, revision }: PressureEvent): void {
     const reason = `the ${resource} of this member was ${Math.floor(share * 100)} % full`;
     this.#events.add('history-compacted', `the history before revision ${revision} was compacted, because ${reason}`);
+  }
+
+  callbackStalled(holder: LostHolder): void {
+    this.#recorder.callbackStalled(holder);
   }
 
   async report(caller: Caller): Promise<MemberReport> {

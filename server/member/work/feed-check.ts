@@ -7,7 +7,7 @@ import { type ByteString, byteStringFrom } from '../../lib/bytes.js';
 import { exclusiveEnd, prefixKeyRange } from '../../state/model/key-range.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { RecipeObject } from '../recipe-index.js';
-import { type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.js';
+import { clientOf, type Problem, recordOf, STUCK_MS, type WorkState } from './work-state.js';
 
 /** The keys of a feed's prefix that one check visits. The next check continues after them. */
 const SEARCH_KEYS_MAX = 10_000;
@@ -36,7 +36,7 @@ export class FeedCheck {
     if (ageMs < STUCK_MS) return [];
     const lock = state.machine.grants.queue(namespace + feedLock(name));
     const holder = lock?.granted.find(({ barsUntilMs }) => barsUntilMs === 0);
-    const client = holder && shortened(Buffer.from(holder.metadata, 'latin1').toString() || 'unnamed');
+    const client = holder && clientOf(holder);
     return [{ code: 'feed-stalled', count: 1, ageMs, client, reveals: followed }];
   }
 

@@ -1,6 +1,6 @@
 /**
  * Finds stuck work in this member's state, for `quoratectl doctor`, the console and the metrics. It runs on request, in
- * slices, and reads only the keys of the recipes, so it works without a leader and while all consumers are dead.
+ * slices, and reads only local state, so it works without a leader and while all consumers are dead.
  */
 import { cursorKey } from '#common/recipes/feed.js';
 import { FEED_LAYOUT, PARTITIONS_LAYOUT, QUEUE_LAYOUT, SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
@@ -19,7 +19,7 @@ import { FeedCheck } from './feed-check.js';
 import { checkPartitions } from './partitions-check.js';
 import { checkQueue } from './queue-check.js';
 import { checkSchedule } from './schedule-check.js';
-import { countUnder, type Problem, type WorkState } from './work-state.js';
+import { countUnder, type Problem, type StuckWork, type WorkState } from './work-state.js';
 
 const REVISIONS_MAX = 1_000;
 const SLICE_MS = 2;
@@ -30,9 +30,9 @@ export interface WorkMonitorDeps {
   readonly recipes: Pick<RecipeIndex, 'ready' | 'list'>;
   readonly times: Pick<RevisionTimes, 'ageOf'>;
   readonly clock: Clock;
+  /** The problems that leave no trace in the state, and that the member has remembered. Default: none. */
+  readonly remembered?: () => readonly StuckWork[];
 }
-
-export type StuckWork = Problem & RecipeObject;
 
 export interface WorkReport {
   readonly stuck: readonly StuckWork[];
@@ -47,6 +47,8 @@ export interface WorkQuery {
   readonly caller?: Caller;
   /** Checks only this feed, such as `shop/feed/search`. */
   readonly feed?: ByteString | undefined;
+  /** Checks only the elections. */
+  readonly electionsOnly?: boolean;
   /** At this time of the member's clock, the report ends incomplete. */
   readonly deadline?: number | undefined;
 }
@@ -74,14 +76,18 @@ export class WorkMonitor {
     }
   }
 
-  async #check({ caller = MEMBER, feed, deadline = Infinity }: WorkQuery): Promise<WorkReport> {
-    const { node, recipes, times, clock } = this.#deps;
-    if (feed === undefined) await recipes.ready();
+  async #check({ caller = MEMBER, feed, electionsOnly, deadline = Infinity }: WorkQuery): Promise<WorkReport> {
+    const { node, recipes, times, clock, remembered = () => [] } = this.#deps;
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
     const mayReveal = ({ namespace, name }: RecipeObject, keys: ByteString): boolean =>
       caller === MEMBER ? writersMayRead(node.machine.auth, namespace + cursorKey(name), keys) : mayRead(keys);
     const jobs = { ready: 0, delayed: 0, active: 0, dead: 0 };
+    if (electionsOnly === true) {
+      const stuck = remembered().filter(({ code, prefix }) => code === 'election-failing' && mayRead(prefix));
+      return { stuck, jobs, isComplete: true };
+    }
+    if (feed === undefined) await recipes.ready();
     const checks: Readonly<Record<string, (state: WorkState, object: RecipeObject) => readonly Problem[]>> = {
       [SCHEDULE_LAYOUT.directory]: (state, object) => checkSchedule(state, object, clock.wallTime()),
       [FEED_LAYOUT.directory]: (state, object) => this.#feeds.check(state, object),
@@ -93,7 +99,8 @@ export class WorkMonitor {
       },
     };
     const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
-    const stuck = feed === undefined ? this.#abandoned.check(current()).filter(({ prefix }) => mayRead(prefix)) : [];
+    const withoutKeys = feed === undefined ? [...this.#abandoned.check(current()), ...remembered()] : [];
+    const stuck = withoutKeys.filter(({ prefix }) => mayRead(prefix));
     let isComplete = true;
     const { machine } = node;
     let sliceEnd = clock.now() + SLICE_MS;

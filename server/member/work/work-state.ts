@@ -1,8 +1,10 @@
-/** What the checks of queues, schedules, feeds and partition sets read and return. They use only local state. */
+/** What the checks for stuck work read and return. They use only local state. */
 import type { ByteString } from '../../lib/bytes.js';
+import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { prefixKeyRange } from '../../state/model/key-range.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
+import type { RecipeObject } from '../recipe-index.js';
 
 /** The codes of the findings of `quoratectl doctor`, and the values of the metrics' label `problem`. */
 export const PROBLEM_CODES = [
@@ -13,6 +15,10 @@ export const PROBLEM_CODES = [
   'no-consumer',
   'feed-stalled',
   'partitions-unowned',
+  'partitions-failing',
+  'election-failing',
+  'lock-blocked',
+  'work-stalled',
 ] as const;
 
 /** Work counts as stuck after this time, which outlasts the restart of a consumer and the expiry of a default lease. */
@@ -25,9 +31,13 @@ export interface Problem {
   readonly ageMs: number;
   readonly client?: string | undefined;
   readonly error?: string | undefined;
+  readonly subject?: 'lock' | 'queue' | 'partition-set';
+  readonly token?: number;
   /** A prefix outside the object's own keys, about which the problem reveals something. */
   readonly reveals?: ByteString;
 }
+
+export type StuckWork = Problem & RecipeObject;
 
 export interface WorkState {
   readonly machine: Pick<StateMachine, 'keyIndex' | 'grants'>;
@@ -54,6 +64,16 @@ export function keysUnder({ machine }: WorkState, prefix: ByteString, max: numbe
 export function recordOf(kv: KeyValue | undefined): string {
   const [line = ''] = kv?.value.slice(0, RECORD_BYTES_MAX).split('\n', 1) ?? [];
   return Buffer.from(line, 'latin1').toString();
+}
+
+/** Returns the object of a lock. A member does not know where its namespace ends. Its permissions are those of `name/`. */
+export function lockObject(name: ByteString): RecipeObject {
+  return { namespace: '', name, prefix: `${name}/` };
+}
+
+/** Returns the name of a holder's client. */
+export function clientOf({ metadata }: Pick<GrantEntry, 'metadata'>): string | undefined {
+  return shortened(Buffer.from(metadata, 'latin1').toString() || 'unnamed');
 }
 
 export function shortened(text: string | undefined): string | undefined {

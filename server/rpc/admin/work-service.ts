@@ -2,35 +2,42 @@
 import { DiagnosisDefinition, type StuckWork as WireStuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger, wholeMs } from '../../lib/integers.js';
-import type { StuckWork, WorkMonitor } from '../../member/work/work-monitor.js';
-import { PROBLEM_CODES } from '../../member/work/work-state.js';
+import type { ReportedWork } from '../../member/work/reported-work.js';
+import type { WorkMonitor } from '../../member/work/work-monitor.js';
+import { PROBLEM_CODES, type StuckWork } from '../../member/work/work-state.js';
 import { NOBODY } from '../../state/model/caller.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
+import { FLAT } from '../framing/wire-check.js';
+import { outcomesFromRequest } from './work-outcomes.js';
 
 export type WorkSource = Pick<WorkMonitor, 'report' | 'agesOf'>;
+export type OutcomeSink = Pick<ReportedWork, 'fromClient'>;
 
 /** The most problems of one code in a response, so that one kind of problem cannot displace the others. */
 const PROBLEMS_PER_CODE_MAX = 50;
 /** The heap of a response, and of one requested revision with its age. A revision can take one byte. */
 const RESPONSE_BYTES = 1024 * 1024;
 const REVISION_BYTES = 80;
+/** The largest `count` that the response can encode. Clients report counts, so their sum can exceed it. */
+const COUNT_MAX = 2 ** 32 - 1;
 
 const NO_WORK: WorkSource = {
   report: async () => ({ stuck: [], jobs: { ready: 0, delayed: 0, active: 0, dead: 0 }, isComplete: true }),
   agesOf: (revisions) => revisions.map(() => 0),
 };
 
-export function serveWork(calls: UnaryCalls, work = NO_WORK): void {
-  const { stuck, revisionAges } = DiagnosisDefinition.methods;
+export function serveWork(calls: UnaryCalls, work = NO_WORK, sink?: OutcomeSink): void {
+  const { stuck, report: reportOutcomes, revisionAges } = DiagnosisDefinition.methods;
   const isForLearners = (): boolean => true;
 
   calls.serve(
     DiagnosisDefinition,
     stuck,
-    async ({ feed }, { options }) => {
+    async ({ feed, electionsOnly }, { options }) => {
       const report = await work.report({
         caller: options.caller ?? NOBODY,
         feed: feed.length === 0 ? undefined : byteStringFrom(feed),
+        electionsOnly,
         deadline: options.deadline,
       });
       const listed = PROBLEM_CODES.flatMap((code) =>
@@ -46,12 +53,34 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK): void {
 
   calls.serve(
     DiagnosisDefinition,
+    reportOutcomes,
+    async (request, { options }) => {
+      const outcomes = outcomesFromRequest(request);
+      sink?.fromClient(outcomes, options.caller ?? NOBODY);
+      return {};
+    },
+    { isForLearners, shape: { 1: FLAT } },
+  );
+
+  calls.serve(
+    DiagnosisDefinition,
     revisionAges,
     async ({ revisions }) => ({ agesMs: work.agesOf(revisions.map((one) => clampedInteger(one))).map(wholeMs) }),
     { isForLearners, bytesPerPackedByte: REVISION_BYTES },
   );
 }
 
-function toWire({ code, namespace, name, count, ageMs, client = '', error = '' }: StuckWork): WireStuckWork {
-  return { code, namespace: bytesFrom(namespace), name: bytesFrom(name), count, ageMs: wholeMs(ageMs), client, error };
+function toWire(work: StuckWork): WireStuckWork {
+  const { code, count, client = '', error = '', subject = '', token = 0 } = work;
+  const names = { namespace: bytesFrom(work.namespace), name: bytesFrom(work.name) };
+  return {
+    code,
+    ...names,
+    count: Math.min(count, COUNT_MAX),
+    ageMs: wholeMs(work.ageMs),
+    client,
+    error,
+    subject,
+    token: BigInt(token),
+  };
 }

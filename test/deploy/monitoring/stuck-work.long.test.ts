@@ -11,6 +11,10 @@ const ALERTS: Readonly<Record<(typeof PROBLEM_CODES)[number], string>> = {
   'no-consumer': 'QuorateQueueWithoutConsumer',
   'feed-stalled': 'QuorateFeedStalled',
   'partitions-unowned': 'QuoratePartitionsUnowned',
+  'partitions-failing': 'QuoratePartitionsFailing',
+  'election-failing': 'QuorateElectionFailing',
+  'lock-blocked': 'QuorateLockBlocked',
+  'work-stalled': 'QuorateWorkStalled',
 };
 
 it.runIf(requirePeer('promtool')).each(PROBLEM_CODES)(
@@ -27,7 +31,8 @@ it.runIf(requirePeer('promtool')).each(PROBLEM_CODES)(
         series('stuck', 'm1', '_x4 1x3 stale'),
         series('stuck', 'm2', '_x8 1x3 stale'),
         series('healthy', 'm0', '0x12'),
-        series('brief', 'm0', '1x2 0x9'),
+        // A stall is an event, so its alert fires at once.
+        ...(problem === 'work-stalled' ? [] : [series('brief', 'm0', '1x2 0x9')]),
       ],
       promql_expr_test: [
         {

@@ -132,6 +132,7 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
   request(DiagnosisDefinition, DIAGNOSIS.look, nothing),
   request(DiagnosisDefinition, DIAGNOSIS.stuck, nothing),
+  request(DiagnosisDefinition, DIAGNOSIS.report, nothing),
   request(DiagnosisDefinition, DIAGNOSIS.revisionAges, (generator) => ({ revisions: [BigInt(generator.below(9))] })),
   request(DiagnosisDefinition, DIAGNOSIS.events, (generator) => ({
     after: BigInt(generator.below(3)),

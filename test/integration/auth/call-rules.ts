@@ -252,6 +252,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(DiagnosisDefinition, DIAGNOSIS.ownedLeases, rootOnly),
   rule(DiagnosisDefinition, DIAGNOSIS.renewals, rootOnly),
   rule(DiagnosisDefinition, DIAGNOSIS.stuck, anyUser),
+  rule(DiagnosisDefinition, DIAGNOSIS.report, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.revisionAges, anyUser),
   rule(ClusterDefinition, CLUSTER.memberList, anyUser),
   rule(ClusterDefinition, CLUSTER.memberAdd, rootOnly),

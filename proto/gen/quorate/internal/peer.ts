@@ -21,7 +21,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ClusterEvent, LookResponse, Renewal } from "../v1/diagnosis.js";
+import { ClusterEvent, LookResponse, Renewal, WorkOutcome } from "../v1/diagnosis.js";
 import { RaftMessage } from "./raft.js";
 import { MemberRecord, StateSum } from "./storage.js";
 
@@ -452,6 +452,8 @@ export interface DelegateRequest {
   tokenExtensions: TokenExtension[];
   /** Whether to return all extensions of auth tokens that the receiver knows. */
   allExtensions: boolean;
+  /** The outcomes that clients have reported to the sender, which has checked their permissions. */
+  outcomes: WorkOutcome[];
 }
 
 /** The expiry of an auth token after its last use. */
@@ -3166,6 +3168,7 @@ function createBaseDelegateRequest(): DelegateRequest {
     load: false,
     tokenExtensions: [],
     allExtensions: false,
+    outcomes: [],
   };
 }
 
@@ -3204,6 +3207,9 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     }
     if (message.allExtensions !== false) {
       writer.uint32(64).bool(message.allExtensions);
+    }
+    for (const v of message.outcomes) {
+      WorkOutcome.encode(v!, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -3295,6 +3301,14 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
             message.allExtensions = reader.bool();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.outcomes.push(WorkOutcome.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3322,6 +3336,7 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     message.load = object.load ?? false;
     message.tokenExtensions = object.tokenExtensions?.map((e) => TokenExtension.fromPartial(e)) || [];
     message.allExtensions = object.allExtensions ?? false;
+    message.outcomes = object.outcomes?.map((e) => WorkOutcome.fromPartial(e)) || [];
     return message;
   },
 };

@@ -23,7 +23,7 @@ export const protobufFileName = "quorate/v1/diagnosis.proto";
 
 /**
  * Reports one member's local view of itself and its peers. These calls need no leader, so operators can use them during
- * an outage. Only Collect contacts other members, and only OwnedLeases needs a leader.
+ * an outage. Only Collect waits for other members, and only OwnedLeases needs a leader.
  *
  * Compatibility: fields are only added, never renumbered or reused.
  */
@@ -370,7 +370,8 @@ export interface ClusterEvent {
    *   grant-expired       a lock, permit or leadership ended, because its lease expired or its client disconnected
    *   grant-revoked       a lock, permit or leadership ended, because its lease was revoked
    *   grant-forced        an operator forcibly released a lock, permit or leadership, or a client stole a lock
-   *   grants-lost         the number of such losses that exceeded the rate limit of the three kinds above
+   *   grant-stalled       a client reported to this member that it has aborted a stalled callback
+   *   grants-lost         the number of such losses that exceeded the rate limit of the four kinds above
    *   leases-expired      many leases expired within seconds
    *   leases-waiting      leases with an outage grace are past their TTL, and wait for their clients
    *   history-compacted   this member had the oldest history compacted, to avoid a NOSPACE alarm
@@ -401,6 +402,8 @@ export interface ClusterEvent {
 export interface StuckRequest {
   /** The full name of the only feed to check, such as `shop/feed/search`. Empty checks all work. */
   feed: Buffer;
+  /** Checks only the elections. Releases up to 0.8.0 ignore this field. */
+  electionsOnly: boolean;
 }
 
 /** The work that is stuck. */
@@ -411,7 +414,7 @@ export interface StuckResponse {
   more: boolean;
 }
 
-/** A problem of one schedule, queue, feed or partition set. */
+/** A problem of one lock, election, schedule, queue, feed or partition set. */
 export interface StuckWork {
   /**
    * The kind of problem, which defines `count`. Later releases may add codes.
@@ -423,9 +426,13 @@ export interface StuckWork {
    *   no-consumer         `count` jobs could run, but their queue has no consumer
    *   feed-stalled        changes wait for a feed whose cursor does not advance
    *   partitions-unowned  `count` partitions of a set have no owner
+   *   partitions-failing  the last three runs or more of `count` partitions of a set ended with an error
+   *   election-failing    the last `count` terms of an election ended with an error
+   *   lock-blocked        `count` requests have timed out behind one holder, during a minute or more
+   *   work-stalled        `count` callbacks have stalled, each within ten minutes of the next
    */
   code: string;
-  /** The client namespace of the object. */
+  /** The client namespace of the object. Empty for a lock or election, whose `name` is the full name. */
   namespace: Buffer;
   /** The name of the object, as it appears in its keys. */
   name: Buffer;
@@ -435,11 +442,55 @@ export interface StuckWork {
   ageMs: bigint;
   /**
    * The name of the client that ran the schedule, consumes the feed, or was the last worker of a partition set that has
-   * none left. May be empty.
+   * none left. For the other codes, the client of the holder, or of the newest failure or stall. May be empty.
    */
   client: string;
   /** The error of the newest failed run, or of the first dead letter. May be empty. */
   error: string;
+  /** For `work-stalled`, the kind of object: `lock`, `queue` or `partition-set`. */
+  subject: string;
+  /** For `lock-blocked`, the fencing token of the holder. */
+  token: bigint;
+}
+
+/** Reports outcomes of a client's work. */
+export interface ReportRequest {
+  /** At most 256 outcomes. The member ignores an outcome unless the user may write the keys under its `name` and a slash. */
+  outcomes: WorkOutcome[];
+}
+
+/** Has no fields. */
+export interface ReportResponse {
+}
+
+/** A fact about a client's work that a member cannot observe. */
+export interface WorkOutcome {
+  /**
+   * What happened. A member ignores the kinds of later releases.
+   *
+   *   term-failed        the callback of a term ended with an error
+   *   term-returned      the callback of a term returned, which ends a series of failures
+   *   partition-failed   the last `count` runs of a partition with this token ended with an error
+   *   lock-stalled       the client aborted a stalled callback that held a lock or a term
+   *   partition-stalled  the client aborted the stalled callback of a partition
+   *   job-stalled        the client aborted the stalled callback of a queue's job
+   *   waits-timed-out    `count` calls have timed out within the client, behind its own holder of a lock
+   */
+  kind: string;
+  /** The full name of the lock, election, queue or partition set, such as `shop/queue/mail`. At most 1,024 bytes. */
+  name: Buffer;
+  /** The index of the partition. */
+  partition: number;
+  /** The fencing token of the holder, term, partition or job. */
+  token: bigint;
+  /** The number of runs or calls, for the kinds that name it. */
+  count: number;
+  /** How long the failed callback ran, or for how long the calls have timed out. */
+  durationMs: number;
+  /** The message of the error. A member keeps the first 200 characters. */
+  error: string;
+  /** The name of the client. A member keeps the first 200 characters. */
+  client: string;
 }
 
 /** Selects revisions. */
@@ -2808,13 +2859,16 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
 };
 
 function createBaseStuckRequest(): StuckRequest {
-  return { feed: Buffer.alloc(0) };
+  return { feed: Buffer.alloc(0), electionsOnly: false };
 }
 
 export const StuckRequest: MessageFns<StuckRequest> = {
   encode(message: StuckRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.feed.length !== 0) {
       writer.uint32(10).bytes(message.feed);
+    }
+    if (message.electionsOnly !== false) {
+      writer.uint32(16).bool(message.electionsOnly);
     }
     return writer;
   },
@@ -2840,6 +2894,14 @@ export const StuckRequest: MessageFns<StuckRequest> = {
             message.feed = Buffer.from(reader.bytes());
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.electionsOnly = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2858,6 +2920,7 @@ export const StuckRequest: MessageFns<StuckRequest> = {
   fromPartial(object: DeepPartial<StuckRequest>): StuckRequest {
     const message = createBaseStuckRequest();
     message.feed = object.feed ?? Buffer.alloc(0);
+    message.electionsOnly = object.electionsOnly ?? false;
     return message;
   },
 };
@@ -2930,7 +2993,17 @@ export const StuckResponse: MessageFns<StuckResponse> = {
 };
 
 function createBaseStuckWork(): StuckWork {
-  return { code: "", namespace: Buffer.alloc(0), name: Buffer.alloc(0), count: 0, ageMs: 0n, client: "", error: "" };
+  return {
+    code: "",
+    namespace: Buffer.alloc(0),
+    name: Buffer.alloc(0),
+    count: 0,
+    ageMs: 0n,
+    client: "",
+    error: "",
+    subject: "",
+    token: 0n,
+  };
 }
 
 export const StuckWork: MessageFns<StuckWork> = {
@@ -2958,6 +3031,15 @@ export const StuckWork: MessageFns<StuckWork> = {
     }
     if (message.error !== "") {
       writer.uint32(58).string(message.error);
+    }
+    if (message.subject !== "") {
+      writer.uint32(66).string(message.subject);
+    }
+    if (message.token !== 0n) {
+      if (BigInt.asIntN(64, message.token) !== message.token) {
+        throw new globalThis.Error("value provided for field message.token of type int64 too large");
+      }
+      writer.uint32(72).int64(message.token);
     }
     return writer;
   },
@@ -3031,6 +3113,22 @@ export const StuckWork: MessageFns<StuckWork> = {
             message.error = reader.string();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.token = reader.int64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3055,6 +3153,248 @@ export const StuckWork: MessageFns<StuckWork> = {
     message.ageMs = (object.ageMs !== undefined && object.ageMs !== null) ? BigInt(object.ageMs) : 0n;
     message.client = object.client ?? "";
     message.error = object.error ?? "";
+    message.subject = object.subject ?? "";
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : 0n;
+    return message;
+  },
+};
+
+function createBaseReportRequest(): ReportRequest {
+  return { outcomes: [] };
+}
+
+export const ReportRequest: MessageFns<ReportRequest> = {
+  encode(message: ReportRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.outcomes) {
+      WorkOutcome.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.outcomes.push(WorkOutcome.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReportRequest>): ReportRequest {
+    return ReportRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReportRequest>): ReportRequest {
+    const message = createBaseReportRequest();
+    message.outcomes = object.outcomes?.map((e) => WorkOutcome.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseReportResponse(): ReportResponse {
+  return {};
+}
+
+export const ReportResponse: MessageFns<ReportResponse> = {
+  encode(_: ReportResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReportResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReportResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReportResponse>): ReportResponse {
+    return ReportResponse.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<ReportResponse>): ReportResponse {
+    const message = createBaseReportResponse();
+    return message;
+  },
+};
+
+function createBaseWorkOutcome(): WorkOutcome {
+  return { kind: "", name: Buffer.alloc(0), partition: 0, token: 0n, count: 0, durationMs: 0, error: "", client: "" };
+}
+
+export const WorkOutcome: MessageFns<WorkOutcome> = {
+  encode(message: WorkOutcome, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.name.length !== 0) {
+      writer.uint32(18).bytes(message.name);
+    }
+    if (message.partition !== 0) {
+      writer.uint32(24).uint32(message.partition);
+    }
+    if (message.token !== 0n) {
+      if (BigInt.asIntN(64, message.token) !== message.token) {
+        throw new globalThis.Error("value provided for field message.token of type int64 too large");
+      }
+      writer.uint32(32).int64(message.token);
+    }
+    if (message.count !== 0) {
+      writer.uint32(40).uint32(message.count);
+    }
+    if (message.durationMs !== 0) {
+      writer.uint32(48).uint32(message.durationMs);
+    }
+    if (message.error !== "") {
+      writer.uint32(58).string(message.error);
+    }
+    if (message.client !== "") {
+      writer.uint32(66).string(message.client);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WorkOutcome {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWorkOutcome();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.partition = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.token = reader.int64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.count = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.durationMs = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<WorkOutcome>): WorkOutcome {
+    return WorkOutcome.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<WorkOutcome>): WorkOutcome {
+    const message = createBaseWorkOutcome();
+    message.kind = object.kind ?? "";
+    message.name = object.name ?? Buffer.alloc(0);
+    message.partition = object.partition ?? 0;
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : 0n;
+    message.count = object.count ?? 0;
+    message.durationMs = object.durationMs ?? 0;
+    message.error = object.error ?? "";
+    message.client = object.client ?? "";
     return message;
   },
 };
@@ -3721,12 +4061,27 @@ export const DiagnosisDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+    /**
+     * Returns the locks, elections, schedules, queues, feeds and partition sets that are stuck, among those that the user
+     * may read.
+     */
     stuck: {
       name: "Stuck",
       requestType: StuckRequest as typeof StuckRequest,
       requestStream: false,
       responseType: StuckResponse as typeof StuckResponse,
+      responseStream: false,
+      options: {},
+    },
+    /**
+     * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
+     * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+     */
+    report: {
+      name: "Report",
+      requestType: ReportRequest as typeof ReportRequest,
+      requestStream: false,
+      responseType: ReportResponse as typeof ReportResponse,
       responseStream: false,
       options: {},
     },
@@ -3799,7 +4154,10 @@ export const DiagnosisService = {
     responseSerialize: (value: RenewalsResponse): Buffer => Buffer.from(RenewalsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RenewalsResponse => RenewalsResponse.decode(value),
   },
-  /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+  /**
+   * Returns the locks, elections, schedules, queues, feeds and partition sets that are stuck, among those that the user
+   * may read.
+   */
   stuck: {
     path: "/quorate.v1.Diagnosis/Stuck" as const,
     requestStream: false as const,
@@ -3808,6 +4166,19 @@ export const DiagnosisService = {
     requestDeserialize: (value: Buffer): StuckRequest => StuckRequest.decode(value),
     responseSerialize: (value: StuckResponse): Buffer => Buffer.from(StuckResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): StuckResponse => StuckResponse.decode(value),
+  },
+  /**
+   * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
+   * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+   */
+  report: {
+    path: "/quorate.v1.Diagnosis/Report" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReportRequest): Buffer => Buffer.from(ReportRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReportRequest => ReportRequest.decode(value),
+    responseSerialize: (value: ReportResponse): Buffer => Buffer.from(ReportResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReportResponse => ReportResponse.decode(value),
   },
   /** Returns how long ago the store reached each revision. */
   revisionAges: {
@@ -3855,8 +4226,16 @@ export interface DiagnosisServer extends UntypedServiceImplementation {
   events: handleUnaryCall<EventsRequest, EventsResponse>;
   /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
   renewals: handleUnaryCall<RenewalsRequest, RenewalsResponse>;
-  /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+  /**
+   * Returns the locks, elections, schedules, queues, feeds and partition sets that are stuck, among those that the user
+   * may read.
+   */
   stuck: handleUnaryCall<StuckRequest, StuckResponse>;
+  /**
+   * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
+   * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+   */
+  report: handleUnaryCall<ReportRequest, ReportResponse>;
   /** Returns how long ago the store reached each revision. */
   revisionAges: handleUnaryCall<RevisionAgesRequest, RevisionAgesResponse>;
   /**
@@ -3917,7 +4296,10 @@ export interface DiagnosisClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RenewalsResponse) => void,
   ): ClientUnaryCall;
-  /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+  /**
+   * Returns the locks, elections, schedules, queues, feeds and partition sets that are stuck, among those that the user
+   * may read.
+   */
   stuck(
     request: StuckRequest,
     callback: (error: ServiceError | null, response: StuckResponse) => void,
@@ -3932,6 +4314,25 @@ export interface DiagnosisClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: StuckResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
+   * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+   */
+  report(
+    request: ReportRequest,
+    callback: (error: ServiceError | null, response: ReportResponse) => void,
+  ): ClientUnaryCall;
+  report(
+    request: ReportRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReportResponse) => void,
+  ): ClientUnaryCall;
+  report(
+    request: ReportRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReportResponse) => void,
   ): ClientUnaryCall;
   /** Returns how long ago the store reached each revision. */
   revisionAges(

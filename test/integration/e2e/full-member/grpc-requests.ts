@@ -108,6 +108,7 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(DiagnosisDefinition, DiagnosisDefinition.methods.ownedLeases, () => ({ owner: 'user:root' })),
   rpc(DiagnosisDefinition, DIAGNOSIS.look),
   rpc(DiagnosisDefinition, DIAGNOSIS.stuck),
+  rpc(DiagnosisDefinition, DIAGNOSIS.report),
   rpc(DiagnosisDefinition, DIAGNOSIS.revisionAges),
   rpc(DiagnosisDefinition, DIAGNOSIS.events),
   rpc(DiagnosisDefinition, DIAGNOSIS.collect, () => ({ eventsLimit: 1_000 })),

@@ -1,0 +1,114 @@
+/**
+ * Reports failed and stalled callbacks to the cluster, for `quoratectl doctor` and the alerts. A report is only a
+ * diagnosis, so no work waits for it, its failure is silent, and it is not repeated. `close` discards unsent outcomes.
+ */
+import { shortClientName } from '#common/client-name.js';
+import {
+  OUTCOME_NAME_BYTES_MAX,
+  OUTCOME_TEXT_LENGTH_MAX,
+  type OutcomeKind,
+  OUTCOMES_MAX,
+} from '#common/work-outcomes.js';
+import type { AdminRpc } from '../../admin/rpc.js';
+import type { ClientState } from '../../calls/caller.js';
+import { UINT32_MAX } from '../../core/numbers.js';
+import { isQuorateError, messageOf } from '../../core/quorate-error.js';
+import type { Clock, Timer } from '../../lib/clock.js';
+import { REPORT_SERVICE, type WireOutcome } from '../../wire/report-wire.js';
+
+export interface WorkReportsDeps {
+  readonly rpc: Pick<AdminRpc, 'write'>;
+  readonly clock: Pick<Clock, 'setTimer'>;
+  readonly instance: string;
+  readonly namespace: Buffer | undefined;
+  readonly closed: AbortSignal;
+  readonly state: () => ClientState;
+  /** Returns false for etcd. */
+  readonly isQuorate: () => boolean;
+}
+
+/** `WorkOutcome` in diagnosis.proto describes the kinds and their fields. */
+export interface Outcome {
+  readonly kind: OutcomeKind;
+  /** The full name of a lock, or a name in the client's namespace, such as `queue/mail`. */
+  readonly name: Buffer | string;
+  readonly token: number;
+  readonly partition?: number;
+  readonly count?: number;
+  readonly durationMs?: number;
+  readonly error?: unknown;
+}
+
+/** The minimum time between two requests of a client, and the timeout of a request. */
+export const REPORT_INTERVAL_MS = 3_000;
+/** The pause after a member of an older release has rejected a request. */
+const UNSUPPORTED_PAUSE_MS = 60_000;
+/** The most unsent outcomes of one kind and name, so that one failing recipe cannot displace the others. */
+export const OUTCOMES_PER_NAME_MAX = 64;
+
+export class WorkReports {
+  readonly #deps: WorkReportsDeps;
+  /** The unsent outcomes by kind and name, and then by partition and token. */
+  readonly #unsent = new Map<string, Map<string, WireOutcome>>();
+  #unsentCount = 0;
+  /** True while a request, or the pause after it, is in progress. */
+  #isBusy = false;
+  #timer: Timer | undefined;
+
+  constructor(deps: WorkReportsDeps) {
+    this.#deps = deps;
+    deps.closed.addEventListener('abort', () => this.#timer?.cancel());
+  }
+
+  /** Sends the first outcome at once, because a process often exits after an error. Later ones share a request. */
+  add(outcome: Outcome): void {
+    const { closed, isQuorate } = this.#deps;
+    if (closed.aborted || !isQuorate()) return;
+    const wire = this.#toWire(outcome);
+    if (wire.name.length > OUTCOME_NAME_BYTES_MAX) return;
+    const groupId = `${wire.kind} ${wire.name.toString('latin1')}`;
+    const group = this.#unsent.get(groupId) ?? new Map<string, WireOutcome>();
+    const id = `${wire.partition} ${wire.token}`;
+    if (!group.has(id)) {
+      if (this.#unsentCount >= OUTCOMES_MAX || group.size >= OUTCOMES_PER_NAME_MAX) return;
+      this.#unsentCount += 1;
+    }
+    this.#unsent.set(groupId, group.set(id, wire));
+    if (!this.#isBusy) this.#send();
+  }
+
+  #toWire({ kind, name, token, partition = 0, count = 0, durationMs = 0, error = '' }: Outcome): WireOutcome {
+    const { namespace = Buffer.alloc(0), instance } = this.#deps;
+    return {
+      kind,
+      name: typeof name === 'string' ? Buffer.concat([namespace, Buffer.from(name)]) : name,
+      partition,
+      token,
+      count: Math.min(count, UINT32_MAX),
+      durationMs: Math.min(Math.round(durationMs), UINT32_MAX),
+      error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
+      client: shortClientName(instance),
+    };
+  }
+
+  #send(): void {
+    const { rpc, state } = this.#deps;
+    this.#isBusy = this.#unsentCount > 0;
+    if (!this.#isBusy) return;
+    // During an outage, the request would only add to the attempts to reconnect.
+    if (state() !== 'connected') return this.#pause(REPORT_INTERVAL_MS);
+    const outcomes = [...this.#unsent.values()].flatMap((group) => [...group.values()]);
+    this.#unsent.clear();
+    this.#unsentCount = 0;
+    rpc.write(REPORT_SERVICE, 'report', outcomes, { timeout: REPORT_INTERVAL_MS }).then(
+      () => this.#pause(REPORT_INTERVAL_MS),
+      (error: unknown) =>
+        this.#pause(isQuorateError(error, 'UNIMPLEMENTED') ? UNSUPPORTED_PAUSE_MS : REPORT_INTERVAL_MS),
+    );
+  }
+
+  #pause(ms: number): void {
+    const { clock, closed } = this.#deps;
+    if (!closed.aborted) this.#timer = clock.setTimer(() => this.#send(), ms);
+  }
+}

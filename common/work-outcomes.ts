@@ -1,0 +1,24 @@
+/** What the SDK reports with the RPC Diagnosis.Report. `WorkOutcome` in diagnosis.proto describes the kinds. */
+
+export const OUTCOME_KINDS = [
+  'term-failed',
+  'term-returned',
+  'partition-failed',
+  'lock-stalled',
+  'partition-stalled',
+  'job-stalled',
+  'waits-timed-out',
+] as const;
+
+export type OutcomeKind = (typeof OUTCOME_KINDS)[number];
+
+/** The most outcomes in one request. */
+export const OUTCOMES_MAX = 256;
+/** The longest full name in an outcome. It equals the limit of a lock's name. */
+export const OUTCOME_NAME_BYTES_MAX = 1_024;
+/** An error message or a client's name is cut to this many characters. */
+export const OUTCOME_TEXT_LENGTH_MAX = 200;
+/** A lock counts as blocked when requests have timed out behind one holder for this long. */
+export const BLOCKED_MS = 60_000;
+/** Failures, stalls or timeouts that are further apart do not belong to one series. */
+export const SERIES_GAP_MS = 600_000;

@@ -1,0 +1,98 @@
+/**
+ * Finds the locks whose requests keep timing out behind one holder. Each withdrawal of a waiter is a log entry, so every
+ * member sees the timeouts of all clients, also those of older releases and of the REST API. A try-lock never waits.
+ */
+import { isRestAlias } from '#common/lock-names.js';
+import { BLOCKED_MS, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import type { ByteString } from '../../lib/bytes.js';
+import type { Clock } from '../../lib/clock.js';
+import { type GrantEntry, hasToken, isHeld } from '../../state/model/grant-entry.js';
+import { NamedRecords } from './named-records.js';
+import type { Outcome } from './outcome.js';
+import { clientOf, lockObject, type StuckWork, type WorkState } from './work-state.js';
+
+export interface BlockedLocksDeps {
+  readonly node: Pick<WorkState, 'machine'>;
+  readonly clock: Pick<Clock, 'now'>;
+}
+
+/** The timeouts behind one holder. */
+interface Series {
+  readonly token: number;
+  /** The arrival number of the newest request at the start of the series. */
+  readonly lastPlace: number;
+  startedAt: number;
+  lastAt: number;
+  count: number;
+}
+
+export class BlockedLocks {
+  readonly #deps: BlockedLocksDeps;
+  readonly #series = new NamedRecords<Series>();
+
+  constructor(deps: BlockedLocksDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * The log does not distinguish a timeout from a cancellation. The standby instances of a rolling deploy also withdraw
+   * one after the other, but they all waited before the first one left. So only later arrivals extend a series.
+   */
+  withdrawn(waiter: GrantEntry): void {
+    for (const name of waiter.names) {
+      const holder = this.#blockerOf(name);
+      if (holder === undefined || isRestAlias(name, waiter)) continue;
+      const series = this.#seriesOf(name, holder);
+      series.count += 1;
+      if (waiter.place > series.lastPlace) series.lastAt = this.#deps.clock.now();
+    }
+  }
+
+  /** Records the timeouts of calls that waited within the holder's own client, and never reached the cluster. */
+  timedOutLocally({ name, token, count, durationMs }: Outcome): void {
+    const holder = this.#blockerOf(name);
+    if (holder === undefined || !hasToken(holder, token)) return;
+    const series = this.#seriesOf(name, holder);
+    series.lastAt = this.#deps.clock.now();
+    series.startedAt = Math.min(series.startedAt, series.lastAt - durationMs);
+    series.count = Math.max(series.count, count);
+  }
+
+  problems(): readonly StuckWork[] {
+    const now = this.#deps.clock.now();
+    const problems: StuckWork[] = [];
+    for (const [name, series] of this.#series) {
+      const holder = this.#blockerOf(name);
+      const { token, count, startedAt, lastAt } = series;
+      if (holder === undefined || !this.#continues(series, holder)) this.#series.delete(name);
+      else if (lastAt - startedAt >= BLOCKED_MS) {
+        const client = clientOf(holder);
+        problems.push({ code: 'lock-blocked', count, ageMs: now - startedAt, client, token, ...lockObject(name) });
+      }
+    }
+    return problems;
+  }
+
+  /** A semaphore moves whenever it has a new holder. Any other lock blocks a writer until its oldest holder has left. */
+  #blockerOf(name: ByteString): GrantEntry | undefined {
+    const { granted = [] } = this.#deps.node.machine.grants.queue(name) ?? {};
+    const [oldest] = granted;
+    const holder = oldest !== undefined && oldest.capacity > 0 ? granted.at(-1) : oldest;
+    return holder !== undefined && isHeld(holder) ? holder : undefined;
+  }
+
+  #continues({ token, lastAt }: Series, holder: GrantEntry): boolean {
+    return token === holder.token && this.#deps.clock.now() - lastAt < SERIES_GAP_MS;
+  }
+
+  #seriesOf(name: ByteString, holder: GrantEntry): Series {
+    const { node, clock } = this.#deps;
+    const now = clock.now();
+    const { lastPlace } = node.machine.grants.clock;
+    const known = this.#series.get(name);
+    const isKnown = known !== undefined && this.#continues(known, holder);
+    const series = isKnown ? known : { token: holder.token, lastPlace, startedAt: now, lastAt: now, count: 0 };
+    this.#series.set(name, series);
+    return series;
+  }
+}

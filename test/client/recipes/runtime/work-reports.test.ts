@@ -1,0 +1,89 @@
+import { describe, expect, it } from 'vitest';
+import type { AdminRpc } from '../../../../client/admin/rpc.js';
+import type { ClientState } from '../../../../client/calls/caller.js';
+import { QuorateError } from '../../../../client/core/quorate-error.js';
+import {
+  OUTCOMES_PER_NAME_MAX,
+  REPORT_INTERVAL_MS,
+  WorkReports,
+} from '../../../../client/recipes/runtime/work-reports.js';
+import { REPORT_SERVICE, type WireOutcome } from '../../../../client/wire/report-wire.js';
+import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
+import { ReportRequest } from '../../../../proto/gen/quorate/v1/diagnosis.js';
+import { TestClock } from '../../../../server/testing/test-clock.js';
+
+const FAILED = { kind: 'partition-failed', name: 'partitions/p', token: 2 ** 50 } as const;
+
+function startReports() {
+  const clock = new TestClock();
+  const closing = new AbortController();
+  const cluster = { state: 'connected' as ClientState, isQuorate: true, error: undefined as Error | undefined };
+  const requests: ReportRequest['outcomes'][] = [];
+  const write = async (_service: unknown, _method: unknown, outcomes: readonly WireOutcome[]): Promise<void> => {
+    requests.push(ReportRequest.decode(REPORT_SERVICE.methods.report.requestType.encode(outcomes).finish()).outcomes);
+    if (cluster.error !== undefined) throw cluster.error;
+  };
+  const reports = new WorkReports({
+    rpc: { write: write as unknown as AdminRpc['write'] },
+    clock,
+    instance: 'worker-1',
+    namespace: Buffer.from('shop/'),
+    closed: closing.signal,
+    state: () => cluster.state,
+    isQuorate: () => cluster.isQuorate,
+  });
+  return { clock, closing, cluster, requests, reports };
+}
+
+describe('WorkReports', () => {
+  it('sends the first outcome at once, in the encoding of the generated code', () => {
+    const { reports, requests } = startReports();
+    reports.add({ ...FAILED, partition: 7, count: 3, durationMs: 2 ** 40, error: new Error('é'.repeat(500)) });
+    const names = { name: Buffer.from('shop/partitions/p'), client: 'worker-1', error: 'é'.repeat(200) };
+    const numbers = { token: 2n ** 50n, partition: 7, count: 3, durationMs: 2 ** 32 - 1 };
+    expect(requests).toEqual([[{ kind: 'partition-failed', ...names, ...numbers }]]);
+  });
+
+  it('sends one bounded request per interval, with room for other work, and none when idle', async () => {
+    const { clock, reports, requests } = startReports();
+    for (let partition = 0; partition < 4_096; partition += 1) reports.add({ ...FAILED, partition });
+    for (let index = 0; index < 1_000; index += 1) reports.add({ kind: 'lock-stalled', name: `m/${index}`, token: 1 });
+    await clock.advance(10 * REPORT_INTERVAL_MS);
+    expect(requests.map(({ length }) => length)).toEqual([1, OUTCOMES_MAX]);
+    expect(requests[1]?.filter(({ kind }) => kind === FAILED.kind)).toHaveLength(OUTCOMES_PER_NAME_MAX);
+  });
+
+  it('waits for the end of an outage, and then sends the newest count', async () => {
+    const { clock, cluster, reports, requests } = startReports();
+    cluster.state = 'reconnecting';
+    for (const count of [1, 2, 3]) reports.add({ ...FAILED, count });
+    await clock.advance(60_000);
+    expect(requests).toEqual([]);
+    cluster.state = 'connected';
+    await clock.advance(REPORT_INTERVAL_MS);
+    expect(requests).toMatchObject([[{ count: 3 }]]);
+  });
+
+  it('sends one request a minute to an older member', async () => {
+    const { clock, cluster, reports, requests } = startReports();
+    cluster.error = new QuorateError('UNIMPLEMENTED');
+    for (let second = 0; second < 100; second += 1) {
+      reports.add(FAILED);
+      await clock.advance(1_000);
+    }
+    expect(requests).toHaveLength(2);
+  });
+
+  it('sends nothing to etcd, or after close', async () => {
+    const { clock, closing, cluster, reports, requests } = startReports();
+    cluster.isQuorate = false;
+    reports.add(FAILED);
+    expect(requests).toEqual([]);
+    cluster.isQuorate = true;
+    for (const count of [1, 2]) reports.add({ ...FAILED, count });
+    await clock.advance(1);
+    closing.abort();
+    await clock.advance(60_000);
+    expect(requests).toMatchObject([[{ count: 1 }]]);
+  });
+});

@@ -1,0 +1,79 @@
+/** The finding for a lock whose requests time out behind one holder. */
+import { describe, expect, it } from 'vitest';
+import type { TestClock } from '../../server/index.js';
+import { requirePeer } from '../harness/etcd.js';
+import { hang, inBackground, startTimedMember } from './timed-member.js';
+
+const timeout = 3_000;
+
+/** Starts a request every 5 s. */
+async function keepRequesting(clock: TestClock, ms: number, request: () => Promise<unknown>): Promise<void> {
+  for (let elapsed = 0; elapsed < ms; elapsed += 5_000) {
+    inBackground(request());
+    await clock.advance(5_000);
+  }
+}
+
+describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
+  it('is reported after a minute behind one holder, until the command in the advice has released it', async () => {
+    const { client, clock, findings, metrics, screen, ctl } = await startTimedMember();
+    const [holder, other] = [await client('holder'), await client('other')];
+    inBackground(holder.locks.request('checkout', hang));
+    await clock.advance(100);
+    const request = () => other.locks.request('checkout', { timeout }, () => undefined);
+    await keepRequesting(clock, 55_000, request);
+    expect(await findings()).toEqual([]);
+    await keepRequesting(clock, 15_000, request);
+    const [finding, ...others] = await findings();
+    expect(others).toEqual([]);
+    expect(finding).toMatchObject({
+      code: 'lock-blocked',
+      what: expect.stringMatching(/^14 requests for the lock shop\/mutex\/checkout .* holder holder$/),
+      subjects: [{ kind: 'lock', name: 'shop/mutex/checkout' }],
+    });
+    expect(await metrics()).toContain('quorate_work_stuck_items{problem="lock-blocked"} 14\n');
+    expect(JSON.stringify(await screen('overview'))).toContain('keep timing out');
+    const [, command = ''] = /`quoratectl (.*?)`/.exec(finding?.advice ?? '') ?? [];
+    expect(await ctl(...command.split(' '))).toMatchObject({ code: 0 });
+    expect(await findings()).toEqual([]);
+  });
+
+  it('is reported for a hung semaphore and reader, to users who may read it', async () => {
+    const { client, clock, enableAuth, toolsOf } = await startTimedMember();
+    const [holder, other] = [await client('holder'), await client('other')];
+    await holder.semaphore('pool', { permits: 1 }).acquire();
+    await holder.rwLock('index').read();
+    await keepRequesting(clock, 70_000, async () => {
+      await other.rwLock('index').run('read', () => undefined);
+      inBackground(other.rwLock('index').write({ timeout }));
+      await other.semaphore('pool', { permits: 1 }).acquire({ timeout });
+    });
+    await enableAuth({ pool: ['read', 'shop/semaphore/'] });
+    const subjectsOf = async (user: string) =>
+      (await (await toolsOf(user)).findings()).flatMap(({ subjects = [] }) => subjects.map(({ name }) => name)).sort();
+    expect(await subjectsOf('root')).toEqual(['shop/rwLock/index', 'shop/semaphore/pool']);
+    expect(await subjectsOf('pool')).toEqual(['shop/semaphore/pool']);
+  });
+
+  it('is not reported for try-locks, candidates, queues that move, or the standby instances of a deploy', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const [holder, other] = [await client('holder'), await client('other')];
+    const sleep = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms));
+    await holder.mutex('long').acquire();
+    await holder.election('leader').campaign();
+    await holder.semaphore('pool', { permits: 2 }).acquire();
+    const standbys = await Promise.all(['a', 'b', 'c', 'd'].map((name) => client(name)));
+    for (const standby of standbys) inBackground(standby.mutex('long').acquire());
+    for (const standby of standbys) {
+      await keepRequesting(clock, 40_000, async () => {
+        inBackground(other.locks.request('long', { ifAvailable: true }, () => undefined));
+        inBackground(other.election('leader').campaign({ timeout }));
+        inBackground(other.mutex('busy').run(() => sleep(20_000), { timeout }));
+        await other.semaphore('pool', { permits: 2 }).run(() => sleep(20_000), { timeout });
+      });
+      await standby.close();
+      inBackground((await client('replacement')).mutex('long').acquire());
+      expect(await findings()).toEqual([]);
+    }
+  });
+});

@@ -1,0 +1,118 @@
+import { describe, expect, it } from 'vitest';
+import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
+import { WorkOutcome } from '../../../../proto/gen/quorate/v1/diagnosis.js';
+import { RECORDS_MAX } from '../../../../server/member/work/named-records.js';
+import type { Outcome } from '../../../../server/member/work/outcome.js';
+import { FORWARDED_MAX, ReportedWork } from '../../../../server/member/work/reported-work.js';
+import { outcomesFromRequest } from '../../../../server/rpc/admin/work-outcomes.js';
+import { MEMBER } from '../../../../server/state/model/caller.js';
+import { StateMachine } from '../../../../server/state/state-machine.js';
+import { TestClock } from '../../../../server/testing/test-clock.js';
+
+const TERM: Outcome = {
+  kind: 'term-failed',
+  name: 'election/e',
+  partition: 0,
+  token: 1,
+  count: 0,
+  durationMs: 0,
+  error: 'full',
+  client: 'a',
+};
+const RUN = { kind: 'partition-failed', name: 'partitions/p', count: 3 } as const;
+
+function startMember() {
+  const clock = new TestClock();
+  const members = [1n, 2n].map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] }));
+  const forwarded: Outcome[] = [];
+  const work = new ReportedWork({
+    node: { id: 1n, machine: StateMachine.create({ members }) },
+    clock,
+    blockedLocks: { timedOutLocally: () => undefined },
+    onStall: () => undefined,
+    send: async (_, outcomes) => {
+      forwarded.push(...outcomes);
+      throw new Error('the peer has not responded');
+    },
+  });
+  work.start();
+  const report = (...outcomes: readonly Partial<Outcome>[]): void =>
+    work.fromClient(
+      outcomes.map((one) => ({ ...TERM, ...one })),
+      MEMBER,
+    );
+  return { clock, work, report, forwarded };
+}
+
+describe('ReportedWork', () => {
+  it('counts each failed term once, in any order, and names the newest', () => {
+    const { work, report } = startMember();
+    report({ token: 9, client: 'b' }, { token: 5 }, { token: 5 });
+    expect(work.problems()).toEqual([]);
+    report({ token: 7 });
+    expect(work.problems()).toMatchObject([{ code: 'election-failing', count: 3, client: 'b' }]);
+  });
+
+  it('ends a series of failures at a term that returned, or that lasted for ten minutes', () => {
+    const { work, report } = startMember();
+    report({ token: 1 }, { token: 3 }, { token: 4 }, { kind: 'term-returned', token: 2 }, { token: 1 });
+    expect(work.problems()).toEqual([]);
+    report({ token: 5, durationMs: 600_000 }, { token: 6 });
+    expect(work.problems()).toEqual([]);
+    report({ token: 7 });
+    expect(work.problems()).toMatchObject([{ count: 3 }]);
+  });
+
+  it('sums the failures of successive owners of a partition, unless it has run well in between', async () => {
+    const { clock, work, report } = startMember();
+    report({ ...RUN, token: 1, count: 2 }, { ...RUN, token: 1, count: 2, partition: 1 });
+    report({ ...RUN, token: 2, count: 1 });
+    expect(work.problems()).toMatchObject([{ code: 'partitions-failing', name: 'p', count: 1 }]);
+    await clock.advance(11_000);
+    report({ ...RUN, token: 2, count: 1, partition: 1 });
+    expect(work.problems()).toEqual([]);
+  });
+
+  it('keeps and forwards a rare name among many similar ones, within its limits', async () => {
+    const { clock, work, report, forwarded } = startMember();
+    report({ kind: 'lock-stalled', name: 'mutex/rare' });
+    for (let index = 0; index < 3 * RECORDS_MAX; index += 1) report({ kind: 'lock-stalled', name: `mutex/o-${index}` });
+    await clock.advance(1_000);
+    expect(work.problems().length).toBeLessThanOrEqual(RECORDS_MAX);
+    expect(forwarded.length).toBeLessThanOrEqual(FORWARDED_MAX);
+    for (const kept of [work.problems(), forwarded]) expect(kept.map(({ name }) => name)).toContain('mutex/rare');
+  });
+
+  it('does not forward the outcomes of a peer, and forgets a stall after ten minutes', async () => {
+    const { clock, work, forwarded } = startMember();
+    work.fromPeer([{ ...TERM, kind: 'job-stalled', name: 'shop/queue/mail' }]);
+    await clock.advance(599_000);
+    expect(work.problems()).toMatchObject([
+      { code: 'work-stalled', subject: 'queue', namespace: 'shop/', name: 'mail' },
+    ]);
+    await clock.advance(1_000);
+    expect([work.problems(), forwarded]).toEqual([[], []]);
+  });
+
+  it('ignores a name that does not fit the kind', () => {
+    const { work, report } = startMember();
+    report({ kind: 'job-stalled', name: 'shop/other/mail' }, { ...RUN, name: 'p' });
+    expect(work.problems()).toEqual([]);
+  });
+});
+
+describe('the request of Diagnosis.Report', () => {
+  const outcome = WorkOutcome.create({ kind: 'term-failed', name: Buffer.from('e'), error: 'x'.repeat(9_000) });
+
+  it('is rejected beyond its limits', () => {
+    const outcomes = Array.from({ length: OUTCOMES_MAX + 1 }, () => outcome);
+    expect(() => outcomesFromRequest({ outcomes })).toThrow('257 outcomes, at most 256');
+    const long = { ...outcome, name: Buffer.alloc(1_025) };
+    expect(() => outcomesFromRequest({ outcomes: [long] })).toThrow('a name of 1025 bytes, from 1 to 1024');
+  });
+
+  it('loses long texts and unknown kinds', () => {
+    const outcomes = [outcome, { ...outcome, kind: 'later' }];
+    expect(outcomesFromRequest({ outcomes })).toMatchObject([{ error: 'x'.repeat(200) }]);
+  });
+});
