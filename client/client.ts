@@ -123,7 +123,7 @@ const REGISTRIES_MAX = 1_000;
 export class Client implements AsyncDisposable {
   static {
     shareAcrossCopies(this, Symbol.for('@quorate/client/Client'));
-    describeTimeouts(this, 'client', { once: 2, transact: 1, mirror: 1, config: 2 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'client', { once: 2, transact: 1, mirror: 1, config: 2 }, (self) => self.#deps);
   }
 
   /** Reads and writes keys. */

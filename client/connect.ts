@@ -516,6 +516,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
       const { state = 'connected' } = caller;
       return state === 'connected' ? deps.openStreams.state : state;
     },
+    lastFailure: () => caller.lastFailure,
     abandon: (detail) => caller.abandon?.(detail),
     stats() {
       caller.count();

@@ -135,7 +135,7 @@ export class Kv {
       this,
       'kv',
       { get: 1, list: 1, count: 1, put: 2, add: 2, append: 2, delete: 1, compareAndSwap: 3, update: 2, compact: 1 },
-      (self) => self.#deps.timeoutMs,
+      (self) => self.#deps,
     );
   }
 
@@ -200,7 +200,7 @@ export class Kv {
           return await this.#call(() => this.#requests.range(part, at, { limit, keysOnly }), options);
         } catch (error) {
           if (!isQuorateError(error, 'RESPONSE_TOO_LARGE') || limit <= 1)
-            throw describeTimeout(error, 'kv.scan', options.timeout ?? this.#deps.timeoutMs);
+            throw describeTimeout(error, 'kv.scan', options.timeout ?? this.#deps.timeoutMs, this.#deps);
           limit = Math.ceil(limit / 2);
         }
       }

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import { checkObject } from '../core/argument-types.js';
 import type { DisconnectOptions } from '../core/disconnect-options.js';
-import { describeTimeouts } from '../calls/timeout-errors.js';
+import { describeTimeouts, type FailureSource, withLastFailure } from '../calls/timeout-errors.js';
 import { nextSerial, withOrigin } from '../core/error-origin.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
@@ -59,7 +59,7 @@ const NO_OUTAGE_GRACE_WARNING =
 
 const NOT_RECONNECTED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
 
-export interface LeaseDeps extends OptionPolicy, RevokerDeps {
+export interface LeaseDeps extends OptionPolicy, RevokerDeps, FailureSource {
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   readonly leaseKeeper: Keeper;
@@ -79,7 +79,7 @@ interface LeaseArgs {
 /** A lease that the client keeps alive until it is revoked or lost, or the client closes. */
 export class Lease implements AsyncDisposable {
   static {
-    describeTimeouts(this, 'lease', { revoke: 0 }, (self) => self.#args.deps.timeoutMs);
+    describeTimeouts(this, 'lease', { revoke: 0 }, (self) => self.#args.deps);
   }
 
   readonly id: LeaseId;
@@ -229,7 +229,10 @@ export class Lease implements AsyncDisposable {
     const left = timeLeft(deps.clock, options);
     while (this.state === 'atRisk') {
       this.#changed ??= createDeferred();
-      await withTimeout(deps.clock, left(), this.#changed.promise, `the cluster has not confirmed lease ${this.id}`);
+      const detail = `the cluster has not confirmed lease ${this.id}`;
+      await withTimeout(deps.clock, left(), this.#changed.promise, detail).catch((error: unknown) => {
+        throw withLastFailure(error, deps);
+      });
     }
     check?.();
   }
@@ -362,7 +365,7 @@ export class Lease implements AsyncDisposable {
 /** Grants, revokes and inspects leases. */
 export class Leases {
   static {
-    describeTimeouts(this, 'lease', { grant: 0, revoke: 1, timeToLive: 1 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'lease', { grant: 0, revoke: 1, timeToLive: 1 }, (self) => self.#deps);
   }
 
   readonly #revoker: LeaseRevoker;

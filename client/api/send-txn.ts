@@ -2,13 +2,14 @@
 import type { OptionPolicy } from '../core/option-names.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.js';
+import type { FailureSource } from '../calls/timeout-errors.js';
 import type { LeaseId } from '../core/ids.js';
 import { isQuorateError, QuorateError, unsupportedByEtcd } from '../core/quorate-error.js';
 import type { Condition, Guard, TxnOp } from '../wire/txn-wire.js';
 import type { Requests } from './requests.js';
 import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.js';
 
-export interface TxnDeps extends OptionPolicy {
+export interface TxnDeps extends OptionPolicy, FailureSource {
   readonly caller: Caller;
   readonly timeoutMs: number;
   readonly requests: Requests;

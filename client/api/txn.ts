@@ -332,7 +332,7 @@ interface Parts {
  */
 export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []> {
   static {
-    describeTimeouts(this, 'txn', { commit: 0 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'txn', { commit: 0 }, (self) => self.#deps);
   }
 
   readonly #deps: TxnDeps;

@@ -33,6 +33,8 @@ export interface Caller {
 export interface ClientCaller extends Caller {
   /** Undefined without a session. */
   readonly state?: ClientState;
+  /** The last connection or login failure. Undefined if there was none, or if the client has recovered. */
+  readonly lastFailure: string | undefined;
   /** Updates `inFlight` and `waiting` in the statistics. */
   count(): void;
   /** See `Client.abandon`. */

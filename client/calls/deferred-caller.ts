@@ -45,6 +45,12 @@ export class DeferredCaller implements ClientCaller, Writes {
     return this.#caller === undefined ? 'connecting' : (this.#caller.state ?? 'connected');
   }
 
+  get lastFailure(): string | undefined {
+    if (this.#caller !== undefined) return this.#caller.lastFailure;
+    const reason = this.#isRefused ? this.#failure?.message : this.#failure?.detail;
+    return `the client has not connected yet: ${reason || this.#options.rotation.failureSummary}`;
+  }
+
   /** True until the cluster turns out to be etcd. */
   get isExactlyOnce(): boolean {
     return this.#isExactlyOnce;
@@ -147,7 +153,7 @@ export class DeferredCaller implements ClientCaller, Writes {
   }
 
   #late(): QuorateError {
-    const detail = `the client has not connected yet: ${this.#failure?.detail || this.#options.rotation.failureSummary}`;
+    const detail = this.lastFailure;
     return new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, detail });
   }
 }

@@ -1,11 +1,21 @@
 /**
- * Adds the call, its timeout and the application's line to DEADLINE_EXCEEDED. A timer creates that error, so its stack
- * has no frame of the application. A copy that is created in a handler of the call's promise gets V8's async stack trace,
- * which leads to the line that awaits the call. A successful call pays only for one more promise.
+ * Adds the call, its timeout, the client's last connection failure and the application's line to DEADLINE_EXCEEDED. A
+ * timer creates that error, so its stack has no frame of the application. A copy that is created in a handler of the
+ * call's promise gets V8's async stack trace, which leads to the line that awaits the call. A successful call pays only
+ * for one more promise.
  */
 import { secondsHint } from '../core/durations.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from './call-options.js';
+
+export interface FailureSource {
+  /** Returns the client's last connection or login failure, or undefined if the client has recovered from it. */
+  readonly lastFailure?: () => string | undefined;
+}
+
+interface ClassOf<Api> {
+  readonly prototype: Api;
+}
 
 /** For each method that takes a `timeout`: the position of its options among the arguments. */
 type OptionPositions<Api> = { readonly [Name in keyof Api]?: number };
@@ -13,14 +23,22 @@ type OptionPositions<Api> = { readonly [Name in keyof Api]?: number };
 /** The errors of the application's callbacks. Their timeout belongs to a call inside the callback. */
 const fromCallbacks = new WeakSet<object>();
 
-/**
- * Makes the listed methods of a class describe their timeouts, and accept null for omitted options. `defaultMs` returns
- * the timeout of a call without one.
- */
+/** Makes the listed methods of a class describe their timeouts, and accept null for omitted options. */
 export function describeTimeouts<Api extends object>(
-  { prototype }: { readonly prototype: Api },
+  api: ClassOf<Api>,
   prefix: string,
   methods: OptionPositions<Api>,
+  depsOf: (self: Api) => FailureSource & { readonly timeoutMs: number },
+): void {
+  describeWaits(api, prefix, methods, depsOf, (self) => depsOf(self).timeoutMs);
+}
+
+/** Like `describeTimeouts`, for methods that do not use the client's `timeout` as their default. */
+export function describeWaits<Api extends object>(
+  { prototype }: ClassOf<Api>,
+  prefix: string,
+  methods: OptionPositions<Api>,
+  depsOf: (self: Api) => FailureSource,
   defaultMs: (self: Api) => number = () => Infinity,
 ): void {
   for (const [name, position] of Object.entries(methods) as [string, number][]) {
@@ -29,8 +47,8 @@ export function describeTimeouts<Api extends object>(
       if (args[position] === null) args[position] = {};
       const { timeout, signal } = (args[position] ?? {}) as CallOptions;
       return method.apply(this, args).catch((error: unknown) => {
-        if (error === signal?.reason) throw error;
-        throw describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this));
+        if (error === signal?.reason || !isOwnTimeout(error)) throw error;
+        throw describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this), depsOf(this));
       });
     }
     Reflect.set(prototype, name, Object.defineProperty(described, 'name', { value: name }));
@@ -38,12 +56,34 @@ export function describeTimeouts<Api extends object>(
 }
 
 /** Returns a copy of a timeout error that names the call. An outer call replaces the name of an inner one. */
-export function describeTimeout(error: unknown, call: string, timeoutMs: number): unknown {
-  if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || fromCallbacks.has(error) || timeoutMs === Infinity) return error;
+export function describeTimeout(error: unknown, call: string, timeoutMs: number, source: FailureSource = {}): unknown {
+  if (!isOwnTimeout(error)) return error;
+  if (timeoutMs === Infinity) return withLastFailure(error, source);
   // The SDK passes its remaining time to inner calls, which is rarely a whole number, and at least 1.
   const hint = Number.isInteger(timeoutMs) && timeoutMs > 1 ? secondsHint(timeoutMs) : undefined;
   const reason = `${error.detail || 'the time ran out before the call could finish'}${hint ? `. ${hint}` : ''}`;
-  const text = `${call} (timeout: ${Math.round(timeoutMs)} ms): ${reason}`;
+  return withText(error, appendFailure(`${call} (timeout: ${Math.round(timeoutMs)} ms): ${reason}`, source));
+}
+
+/** Like `describeTimeout`, without the name of the call. */
+export function withLastFailure(error: unknown, source: FailureSource): unknown {
+  if (!isOwnTimeout(error)) return error;
+  const text = error.message.replace(`${error.code}: `, '');
+  const completed = appendFailure(text, source);
+  return completed === text ? error : withText(error, completed);
+}
+
+function isOwnTimeout(error: unknown): error is QuorateError {
+  return isQuorateError(error, 'DEADLINE_EXCEEDED') && !fromCallbacks.has(error);
+}
+
+function appendFailure(text: string, source: FailureSource): string {
+  const failure = source.lastFailure?.();
+  return failure === undefined || text.includes(failure) ? text : `${text} (${failure})`;
+}
+
+/** Replaces the message after its code. All other properties, including `detail`, stay the same. */
+function withText(error: QuorateError, text: string): QuorateError {
   // Under overload, most errors have no frames, because a stack trace costs more than the dropped call.
   const message = `${error.code}: ${text}`;
   if (error.stack?.includes('\n') !== true)

@@ -56,6 +56,8 @@ export class UnaryCaller implements Caller {
   /** The gRPC method of each pending call. */
   readonly #calls = new Map<UnaryCall, string>();
   readonly writes: Writes;
+  /** Why the last login has failed, until a login or a call succeeds. */
+  #loginError: QuorateError | undefined;
 
   constructor(options: CallerOptions) {
     this.#options = options;
@@ -92,6 +94,14 @@ export class UnaryCaller implements Caller {
     this.#pending.stop();
   }
 
+  /** Only pending calls show that a failure persists, because this caller has no stream that it observes. */
+  get lastFailure(): string | undefined {
+    const { rotation } = this.#options;
+    if (this.#loginError !== undefined) return `the last login failed with ${this.#loginError.message}`;
+    const isFailing = this.#calls.size > 0 && rotation.reasons.some((reason) => reason !== undefined);
+    return isFailing ? rotation.failureSummary : undefined;
+  }
+
   /** Updates `inFlight` and `waiting` in the statistics. */
   count(): void {
     this.#stats.inFlight = this.#calls.size;
@@ -120,6 +130,7 @@ export class UnaryCaller implements Caller {
       if (!this.#calls.has(call)) return;
       if (status.name !== 'OK' || response === undefined) return this.#failed(call, member, status);
       this.#calls.delete(call);
+      this.#loginError = undefined;
       if (this.#pending.resolve(call, new ResponseReader(response, namespaceLength))) rotation.answered(member);
     });
     call.cancel = cancel;
@@ -158,8 +169,12 @@ export class UnaryCaller implements Caller {
 
   #retryWithNewToken(call: UnaryCall): void {
     this.#options.tokens.refresh().then(
-      () => this.#attempt(call),
+      () => {
+        this.#loginError = undefined;
+        this.#attempt(call);
+      },
       (error: QuorateError) => {
+        this.#loginError = error;
         if (!this.#calls.has(call)) return;
         if (!error.retryable || !LOGIN_CODES.has(error.code)) return this.#reject(call, error.code, error.detail);
         call.failures += 1;

@@ -28,7 +28,8 @@ const RANKS: Readonly<Record<LinkState, number>> = {
   leaderless: 1,
   silent: 0,
 };
-const PROBLEMS: { readonly [State in LinkState]?: string } = {
+/** Why a link is not serving, for logs and error messages. */
+export const LINK_PROBLEMS: { readonly [State in LinkState]?: string } = {
   stopping: 'the member is stopping',
   overdue: 'the member is not making progress',
   lagging: 'the member does not apply entries in time',
@@ -305,7 +306,7 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
 
   #switchTo(next: Owner): void {
     const left = this.#current?.link;
-    const reason = left && PROBLEMS[left.state];
+    const reason = left && LINK_PROBLEMS[left.state];
     left?.connection.left(left.state);
     this.#remove(this.#current);
     this.#current = next;

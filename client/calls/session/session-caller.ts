@@ -26,7 +26,7 @@ import {
 } from '../../wire/server-frames.js';
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerOptions, CallerStats, CallOptions, ClientState, Writes } from '../caller.js';
-import { Failover, type FailoverOptions } from '../failover/failover.js';
+import { Failover, type FailoverOptions, LINK_PROBLEMS } from '../failover/failover.js';
 import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
 import type { Link } from '../failover/link.js';
 import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js';
@@ -237,6 +237,14 @@ export class SessionCaller implements Caller {
 
   get state(): ClientState {
     return this.#failover.current?.welcome?.leadership.leaderId === 0n ? 'leaderless' : this.#failover.state;
+  }
+
+  get lastFailure(): string | undefined {
+    const link = this.#current;
+    if (link === undefined) return this.#describeUnreachable();
+    if (this.state === 'connected') return undefined;
+    const problem = LINK_PROBLEMS[this.state === 'leaderless' ? 'leaderless' : link.state];
+    return problem && `${link.member}: ${problem}`;
   }
 
   count(): void {
@@ -498,13 +506,20 @@ export class SessionCaller implements Caller {
   }
 
   #expire(call: PendingCall): void {
-    const { rotation, load, dropped } = this.#options;
-    const login = this.#loginError === undefined ? '' : `. The last login failed with ${this.#loginError.message}`;
-    const detail = this.#current === undefined ? `no member could be reached: ${rotation.failureSummary}${login}` : '';
+    const { load, dropped } = this.#options;
+    const detail = this.#current === undefined ? this.#describeUnreachable() : '';
     const giveUp = (): void => this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
     if (!call.isLongPoll && this.state === 'connected') load.missed(call, call.attempts > 0);
     if (this.#ledger.backlog >= SESSION_WINDOW) dropped.withFewStacks(giveUp);
     else giveUp();
+  }
+
+  #describeUnreachable(): string {
+    const login = this.#loginError === undefined ? '' : `. The last login failed with ${this.#loginError.message}`;
+    // A member without a leader does not answer the handshake, but reports its state in heartbeats.
+    const waiting = this.#failover.all.find(({ link }) => link.state === 'leaderless');
+    const leader = waiting === undefined ? '' : `. The member at ${waiting.link.member} has no leader`;
+    return `no member could be reached: ${this.#options.rotation.failureSummary}${leader}${login}`;
   }
 
   #giveUp(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {

@@ -79,7 +79,7 @@ interface Closable {
 /** Lists, triggers and removes the schedules of the cluster, whichever instances run them. */
 export class Schedules {
   static {
-    describeTimeouts(this, 'schedules', { list: 0, history: 1, trigger: 1, remove: 1 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'schedules', { list: 0, history: 1, trigger: 1, remove: 1 }, (self) => self.#deps);
   }
 
   readonly #deps: CronDeps;

@@ -32,7 +32,7 @@ const BLOCK_MAX = 1_000_000_000;
  */
 export class Ids {
   static {
-    describeTimeouts(this, 'ids', { next: 0 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'ids', { next: 0 }, (self) => self.#deps);
   }
 
   readonly #deps: RecipeDeps;

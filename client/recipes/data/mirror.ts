@@ -6,7 +6,7 @@ import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, withLinkedSignal, withTimeout } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { describeWaits } from '../../calls/timeout-errors.js';
 import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
@@ -71,7 +71,7 @@ const NEWEST = { limit: 1, keysOnly: true, sort: { by: 'modRevision', order: 'de
  */
 export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iterable<[string, Value]> {
   static {
-    describeTimeouts(this, 'mirror', { waitFor: 1 });
+    describeWaits(this, 'mirror', { waitFor: 1 }, (self) => self.#deps);
   }
 
   readonly #deps: RecipeDeps;

@@ -84,7 +84,7 @@ const PAUSE_MS_MAX = 1_000;
  */
 export class RateLimiter {
   static {
-    describeTimeouts(this, 'rateLimiter', { take: 1 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'rateLimiter', { take: 1 }, (self) => self.#deps);
   }
 
   readonly #deps: RecipeDeps;

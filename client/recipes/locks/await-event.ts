@@ -4,13 +4,14 @@
  */
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { GrantNotices } from '../../calls/session/grant-notices.js';
+import type { FailureSource } from '../../calls/timeout-errors.js';
 import { timeLeft, withTimeout } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { type AwaitFields, type AwaitResponse, grantAwait, type PendingNotice } from '../../wire/grant-wire.js';
 import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.js';
 import { type GrantTracer, withSpan } from './grant-trace.js';
 
-export interface EventDeps extends RetryDeps {
+export interface EventDeps extends RetryDeps, FailureSource {
   readonly caller: Caller;
   readonly notices: GrantNotices;
 }

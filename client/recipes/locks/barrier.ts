@@ -8,7 +8,7 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import type { Revision } from '../../core/ids.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { describeWaits, type FailureSource } from '../../calls/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
@@ -40,16 +40,16 @@ const PARTICIPANT_ID = /^[0-9a-f]{16}$/;
 /** A participant's membership in a barrier that it has passed. `await using` leaves the barrier. */
 export class Presence implements AsyncDisposable {
   static {
-    describeTimeouts(this, 'presence', { leave: 0 });
+    describeWaits(this, 'presence', { leave: 0 }, (self) => self.#deps);
   }
 
   readonly #leave: (options: CallOptions) => Promise<void>;
-  readonly #policy: OptionPolicy;
+  readonly #deps: OptionPolicy & FailureSource;
   #hasLeft = false;
 
   /** @internal */
-  constructor(policy: OptionPolicy, leave: (options: CallOptions) => Promise<void>) {
-    this.#policy = policy;
+  constructor(deps: OptionPolicy & FailureSource, leave: (options: CallOptions) => Promise<void>) {
+    this.#deps = deps;
     this.#leave = leave;
   }
 
@@ -58,7 +58,7 @@ export class Presence implements AsyncDisposable {
    * DEADLINE_EXCEEDED or CANCELED, call it again to resume waiting.
    */
   async leave(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#policy, 'presence.leave', options, CALL_OPTIONS);
+    checkOptions(this.#deps, 'presence.leave', options, CALL_OPTIONS);
     if (this.#hasLeft) return;
     await this.#leave(options);
     this.#hasLeft = true;
@@ -81,7 +81,7 @@ export class Presence implements AsyncDisposable {
  */
 export class Barrier {
   static {
-    describeTimeouts(this, 'barrier', { enter: 0 });
+    describeWaits(this, 'barrier', { enter: 0 }, (self) => self.#deps);
   }
 
   readonly #deps: RecipeDeps;

@@ -8,7 +8,7 @@ import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { nextSerial, originOf, withOrigin } from '../../core/error-origin.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { describeWaits } from '../../calls/timeout-errors.js';
 import { defineHolder } from '../../core/holder.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
@@ -73,7 +73,7 @@ const ROLLED_BACK = 'the cluster has lost data, and was rolled back to a state b
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
   static {
-    describeTimeouts(this, 'grant', { release: 0, handOver: 1, proclaim: 1 });
+    describeWaits(this, 'grant', { release: 0, handOver: 1, proclaim: 1 }, (self) => self.#args.deps);
   }
 
   /**

@@ -3,7 +3,7 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { describeWaits } from '../../calls/timeout-errors.js';
 import { invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
@@ -27,7 +27,7 @@ const PARTICIPANTS_MAX = 100;
  */
 export class Latch {
   static {
-    describeTimeouts(this, 'latch', { countDown: 1, wait: 0, remove: 0 });
+    describeWaits(this, 'latch', { countDown: 1, wait: 0, remove: 0 }, (self) => self.#deps);
   }
 
   readonly #deps: RecipeDeps;

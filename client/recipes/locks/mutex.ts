@@ -1,6 +1,6 @@
 import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { describeWaits } from '../../calls/timeout-errors.js';
 import { checkOptions, type NamesOf, warnIfCallback } from '../../core/option-names.js';
 import {
   acquireGrant,
@@ -48,7 +48,7 @@ const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
  */
 export class Mutex {
   static {
-    describeTimeouts(this, 'mutex', { acquire: 0, tryAcquire: 0, run: 1, tryRun: 1 });
+    describeWaits(this, 'mutex', { acquire: 0, tryAcquire: 0, run: 1, tryRun: 1 }, (self) => self.#deps);
   }
 
   readonly #deps: LockDeps;

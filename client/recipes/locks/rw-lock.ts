@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../core/quorate-error.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { describeWaits } from '../../calls/timeout-errors.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
@@ -12,7 +12,7 @@ export type RwMode = 'read' | 'write';
 /** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
 export class RwLock {
   static {
-    describeTimeouts(this, 'rwLock', { read: 0, write: 0, run: 2, tryRun: 2 });
+    describeWaits(this, 'rwLock', { read: 0, write: 0, run: 2, tryRun: 2 }, (self) => self.#deps);
   }
 
   readonly #deps: LockDeps;

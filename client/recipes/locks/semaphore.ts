@@ -1,5 +1,5 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
-import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { describeWaits } from '../../calls/timeout-errors.js';
 import { warnIfCallback } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
@@ -14,7 +14,7 @@ export interface PermitOptions extends AcquireOptions {
 /** A distributed counting semaphore. One object can hold several grants at a time. */
 export class Semaphore {
   static {
-    describeTimeouts(this, 'semaphore', { acquire: 0, tryAcquire: 0, run: 1, tryRun: 1 });
+    describeWaits(this, 'semaphore', { acquire: 0, tryAcquire: 0, run: 1, tryRun: 1 }, (self) => self.#deps);
   }
 
   readonly #deps: GrantDeps;

@@ -25,7 +25,7 @@ import { type LockRequest, type LockRequestOptions, parseLockRequest, type WebLo
  */
 export class WebLocks {
   static {
-    describeTimeouts(this, 'locks', { request: 1, query: 0 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'locks', { request: 1, query: 0 }, (self) => self.#deps);
   }
 
   readonly #deps: WebLockDeps;

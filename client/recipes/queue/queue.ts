@@ -113,7 +113,7 @@ export class Queue<Input, Output = Input> {
       this,
       'queue',
       { add: 1, addOp: 1, stats: 0, retryDeadLetter: 1, deleteDeadLetter: 1, release: 1, cancel: 1 },
-      (self) => self.#store.deps.timeoutMs,
+      (self) => self.#store.deps,
     );
   }
 

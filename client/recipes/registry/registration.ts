@@ -58,7 +58,7 @@ const CHECK_INTERVAL_MS = 5_000;
 /** An instance in a {@link Registry}. It registers again after a lost lease, until it is closed. */
 export class Registration implements AsyncDisposable {
   static {
-    describeTimeouts(this, 'registration', { drain: 0 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'registration', { drain: 0 }, (self) => self.#deps);
   }
 
   readonly id: string;

@@ -43,7 +43,7 @@ interface Listed extends Omit<InstanceList, 'stale'> {
 /** The live instances of one service. After the first read, the client follows them and answers from memory. */
 export class Registry {
   static {
-    describeTimeouts(this, 'registry', { register: 0, instances: 0, pick: 1 }, (self) => self.#deps.timeoutMs);
+    describeTimeouts(this, 'registry', { register: 0, instances: 0, pick: 1 }, (self) => self.#deps);
   }
 
   readonly #deps: WorkDeps;

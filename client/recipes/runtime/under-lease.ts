@@ -2,6 +2,7 @@
 import type { Lease } from '../../api/lease.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { retryLoop } from '../../calls/retry-loop.js';
+import type { FailureSource } from '../../calls/timeout-errors.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
 import type { LeaseTerms } from '../../core/lease-terms.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -46,7 +47,7 @@ export function outlastGrace(lease: Lease, signal: AbortSignal): Promise<void> {
   return lease.whenDecided({ signal }).catch(() => undefined);
 }
 
-export interface SharedLeaseDeps extends RetryDeps {
+export interface SharedLeaseDeps extends RetryDeps, FailureSource {
   readonly pool: LeasePool;
 }
 
