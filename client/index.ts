@@ -102,6 +102,7 @@ export type {
 } from './recipes/locks/election.js';
 export type { FullTerm, Term } from './recipes/locks/term.js';
 export type { Grant, GrantState } from './recipes/locks/grant.js';
+export type { CallbackEvent, CallbackTrace, ContextWrapper, WorkerEvent } from './recipes/runtime/callback-trace.js';
 export type { GrantEvent, GrantKind, GrantTrace } from './recipes/locks/grant-trace.js';
 export type { Config, ConfigChange, ConfigOptions } from './recipes/data/config.js';
 export type { Counter } from './recipes/data/counter.js';

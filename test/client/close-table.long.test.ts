@@ -15,19 +15,23 @@ const KINDS = ['request', 'semaphore', 'lead', 'nested', ...KEEP_OPEN];
 const PLACES = ['an outer handler', 'an inner handler', 'an unawaited call', 'the callback'];
 const ROWS = KINDS.flatMap((kind) => PLACES.flatMap((place) => ['exit', 'no exit'].map((end) => [kind, place, end])));
 
-describe.each(['a trace', 'no trace'])('client.close in a real process with %s', (trace) => {
+describe.each(['a trace', 'no trace', 'OpenTelemetry'])('client.close in a real process with %s', (trace) => {
   const cluster = useMembers('quorate', 1);
   let service = '';
   beforeAll(async () => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-close-'));
     const code = (await readFile(new URL('close-table.service.ts', import.meta.url), 'utf8'))
       .replace('../../client/index.js', 'quorate')
-      .replace('../../client/cron-index.js', 'quorate/cron');
+      .replace('../../client/cron-index.js', 'quorate/cron')
+      .replace('../../client/integrations/otel/index.js', 'quorate/otel');
     service = join(folder, await writeExample(folder, { name: 'service', code, needsGrants: true }, ''));
     return () => rm(folder, { recursive: true, force: true });
   });
 
-  it.each(ROWS)('%s, closed by %s, with %s', async (kind, place, ending) => {
+  // Only a call that the callback awaits depends on the async stack trace, which the spans must not end.
+  const rows = trace === 'OpenTelemetry' ? ROWS.filter(([, place]) => place === 'the callback') : ROWS;
+
+  it.each(rows)('%s, closed by %s, with %s', async (kind, place, ending) => {
     const [endpoint = '', namespace] = [cluster().endpoints[0], `${kind} ${place} ${ending}/`];
     const args = [service, endpoint, namespace, kind, place, ending, trace];
     const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { timeout: 50_000, killSignal: 9 });

@@ -4,11 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { schedule } from 'node-cron';
 import { clusterCron } from '../../client/cron-index.js';
 import { connect } from '../../client/index.js';
+import { instrument } from '../../client/integrations/otel/index.js';
 
 type Callback = (owner: { readonly stopSignal: AbortSignal }) => Promise<void>;
 
 const [endpoint, namespace = '', kind = '', place = '', ending, trace] = process.argv.slice(2);
 if (trace === 'no trace') Object.defineProperty(Error, 'stackTraceLimit', { value: 0, writable: false });
+if (trace === 'OpenTelemetry') await instrument();
 const timeout = trace === 'no trace' && place === 'the callback' ? 2_000 : 600_000;
 const client = await connect(endpoint, { namespace, connectTimeout: 60_000, timeout: 60_000 });
 const options = { ttl: 600_000 };

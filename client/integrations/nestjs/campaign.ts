@@ -4,6 +4,7 @@ import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Term } from '../../recipes/locks/term.js';
+import { traceFailure } from '../../recipes/runtime/callback-trace.js';
 import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
 import { stopWatching } from '../../recipes/runtime/watchdog.js';
@@ -33,6 +34,7 @@ export async function campaign(
       while (!term.stopSignal.aborted && term.state !== 'released') await sleep(RESIGNED_CHECK_MS, term.stopSignal);
     } catch (error) {
       if (!isAbortError(error, term.stopSignal)) {
+        traceFailure(term, error);
         logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
         if (!isOver() && !term.isStopped) term.abortAfterError();
       }

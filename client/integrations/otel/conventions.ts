@@ -21,12 +21,14 @@ export function errorAttributes(error: unknown): Attributes {
   return { 'error.type': error.code, 'db.response.status_code': error.code };
 }
 
-export function endSpan(span: Span, error: unknown, { api: { SpanStatusCode }, unended }: Instruments): void {
-  if (error !== undefined) {
-    const attributes = errorAttributes(error);
-    span.setAttributes(attributes);
-    span.setStatus({ code: SpanStatusCode.ERROR, message: String(attributes['error.type']) });
-  }
+/** Sets the status of a span to an error. `attributes` include `error.type`. */
+export function failSpan(span: Span, attributes: Attributes, { SpanStatusCode }: Api): void {
+  span.setAttributes(attributes);
+  span.setStatus({ code: SpanStatusCode.ERROR, message: String(attributes['error.type']) });
+}
+
+export function endSpan(span: Span, error: unknown, { api, unended }: Instruments): void {
+  if (error !== undefined) failSpan(span, errorAttributes(error), api);
   span.end();
   unended.delete(span);
 }

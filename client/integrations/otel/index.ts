@@ -2,6 +2,7 @@
 import { checkMethod } from '../../core/argument-types.js';
 import type { MeterProvider, Span, TracerProvider } from '@opentelemetry/api';
 import { loadApi } from './api.js';
+import { instrumentCallbacks } from './callbacks.js';
 import { instrumentGrants } from './grants.js';
 import { lazyMetrics } from './instruments.js';
 import { instrumentRequests } from './requests.js';
@@ -41,9 +42,8 @@ async function begin({ tracerProvider, meterProvider }: InstrumentOptions): Prom
   const lazyMetric = lazyMetrics(() => meterProvider ?? api.metrics.getMeterProvider(), NAME);
   const unended = new Set<Span>();
   const instruments = { api, tracer, unended, lazyMetric };
-  const ends = [instrumentRequests, instrumentGrants, instrumentWatches, instrumentWork].map((start) =>
-    start(instruments),
-  );
+  const parts = [instrumentRequests, instrumentGrants, instrumentCallbacks, instrumentWatches, instrumentWork];
+  const ends = parts.map((start) => start(instruments));
   return () => {
     // A repeated call must do nothing, because a newer instrumentation may be active by now.
     if (ends.length === 0) return;

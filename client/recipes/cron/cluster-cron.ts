@@ -11,6 +11,7 @@ import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/wait
 import { wrongType } from '../../core/argument-types.js';
 import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
+import { runDetached } from '../runtime/callback-trace.js';
 import { commitWithRetries } from '../runtime/retry.js';
 import type { Logger } from '../../lib/logger.js';
 import { LATE_MS } from './calendar.js';
@@ -64,7 +65,7 @@ export class ClusterCron implements AsyncDisposable {
     shouldRun: (key, leaseMs) => {
       const slot = parseSlot(key);
       jobContext.enterWith({ of: this, slot });
-      return this.#shouldRun(slot, leaseMs);
+      return runDetached(() => this.#shouldRun(slot, leaseMs));
     },
     onComplete: (key) => this.#jobs.complete(parseSlot(key)),
   };

@@ -147,14 +147,22 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
   let startedAt = 0;
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
   const name = policy.overlap === 'allow' ? undefined : ownerOf(args.name);
-  const work: Work = { kind: 'cronRun', name, task: args.task, lease: grant.heldOn, owner: { stopSignal: signal } };
+  const handle = new CronRun(attempt, grant);
+  const work: Work = {
+    kind: 'cronRun',
+    name,
+    task: args.task,
+    lease: grant.heldOn,
+    owner: { stopSignal: signal },
+    traced: () => ({ target: 'cron', name: args.name, attempt: attempt.attempt, handle }),
+  };
   const mayStart = (waitedMs: number): boolean => {
     if (signal.aborted || !isInTime(attempt, waitedMs)) return false;
     grant.assertHeld();
     startedAt = now();
     return true;
   };
-  const run = await runWork(deps, work, mayStart, () => runJob(args, attempt, grant));
+  const run = await runWork(deps, work, mayStart, () => runJob(args, attempt, grant, handle));
   if (run.fate === 'unstarted') {
     if (signal.aborted && isInTime(attempt)) throw canceled(signal);
     return { state: 'missed' };
@@ -173,6 +181,7 @@ async function runJob(
   { deps, name, job, signal, local: { stopTimeout, limits }, task, onTimeout }: RunArgs,
   attempt: Attempt,
   grant: Grant,
+  run: CronRun,
 ): Promise<void> {
   const describe = (): CallbackRun => ({
     owner: ownerOf(name),
@@ -186,7 +195,6 @@ async function runJob(
   const cancelReport = reportOverrun(deps, grant);
   const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
   let work: unknown;
-  const run = new CronRun(attempt, grant);
   const watchdog = startWatchdog(deps, limits, {
     subject: 'the run',
     handle: run,

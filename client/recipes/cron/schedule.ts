@@ -8,6 +8,7 @@ import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { callbackObservers } from '../../lib/callback-observer.js';
 import { randomId } from '../../lib/random.js';
+import { runDetached } from '../runtime/callback-trace.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { ALARM_PAUSE_MS, isAlarm } from '../runtime/worker.js';
 import { type Attempt, readScheduleState, type CurrentSpec, type Retry } from './schedule-state.js';
@@ -88,7 +89,7 @@ export class Schedule implements AsyncDisposable {
     this.#claim = randomId(args.deps.random, 2);
     const withdraw = callbackObservers.get(args.deps.logger)?.expects(ownerOf(args.name), this.#msUntilFirstRun());
     if (withdraw !== undefined) this.#closing.signal.addEventListener('abort', withdraw);
-    const loops = Promise.allSettled([this.#watch(), this.#follow()]);
+    const loops = runDetached(() => Promise.allSettled([this.#watch(), this.#follow()]));
     this.#work = args.deps.tasks.track(
       this.#task,
       loops.then(() => Promise.allSettled(this.#runs.keys())),

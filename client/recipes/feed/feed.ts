@@ -32,6 +32,7 @@ import { detectEarlyReturn } from '../runtime/early-return.js';
 import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { commitWithRetries, isTransient } from '../runtime/retry.js';
+import type { Traced } from '../runtime/callback-trace.js';
 import { runHeld, runWork, type Work, type WorkEnd } from '../runtime/runner.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
@@ -384,10 +385,12 @@ class FeedConsumer {
     };
     const owner = { grant, commit, signal: grant.signal, stopSignal: this.#stopping.signal };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
+    const hasCallback = isSink || given !== undefined;
+    const traced = hasCallback ? (): Traced => ({ target: 'batch', name, handle: grant }) : undefined;
     await this.#run(() => {
       if (isSink) return this.#callWatched(() => destination.store({ name: sinkName, grant }, cursor, given));
       return given && this.#callWatched(async () => destination(given));
-    });
+    }, traced);
     if (accepted === undefined && grant.state !== 'lost') this.#onReturned();
     if (cursor > 0) this.#restarts.count = this.#interruptions = 0;
     isOver = true;
@@ -402,13 +405,13 @@ class FeedConsumer {
     if (batch.kind === 'synced') traceWork('feed.snapshots', name, 1);
   }
 
-  async #run<Result>(callback: () => Result): Promise<Awaited<Result>> {
+  async #run<Result>(callback: () => Result, traced?: () => Traced): Promise<Awaited<Result>> {
     const { deps, signal } = this.#worker;
     const mayStart = (): boolean => {
       if (!signal.aborted) assertNotLost(this.#grant);
       return !signal.aborted;
     };
-    const end = await runWork(deps, this.#work, mayStart, callback);
+    const end = await runWork(deps, { ...this.#work, traced }, mayStart, callback);
     if (end.fate === 'unstarted') throw signal.reason;
     return this.#resultOf(end);
   }

@@ -21,6 +21,7 @@ export interface Partition extends Assignment {
 export interface PartitionCall {
   /** Describes the partition set, such as `the partitions "mail"`. */
   readonly label: string;
+  readonly setName: string;
   readonly body: (partition: Partition) => unknown;
   readonly progressTimeout: number;
   readonly stalls: WorkerStalls;
@@ -47,7 +48,7 @@ export function runPartition(
 
 async function runUntilDone(
   worker: Worker,
-  { label, body, progressTimeout, stalls }: PartitionCall,
+  { label, setName, body, progressTimeout, stalls }: PartitionCall,
   partition: Partition,
   abandon: () => void,
 ): Promise<void> {
@@ -63,6 +64,7 @@ async function runUntilDone(
     lease,
     owner: partition,
     causeOf: () => (signal.aborted ? 'afterStop' : undefined),
+    traced: () => ({ target: 'partition', name: setName, partition: index, handle: partition }),
   };
   const watched: Omit<Watched, 'task'> = {
     subject: 'the callback',

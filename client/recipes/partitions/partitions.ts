@@ -113,7 +113,8 @@ export class Partitions {
     const settings = { ...this.#settings, stopTimeout: options.stopTimeout ?? this.#settings.stopTimeout };
     const history = new WorkerHistory();
     const progressTimeout = options.progressTimeout ?? Infinity;
-    const call = { label, body, progressTimeout, stalls: new WorkerStalls(this.#deps, label, progressTimeout) };
+    const stalls = new WorkerStalls(this.#deps, label, progressTimeout);
+    const call = { label, setName: settings.name, body, progressTimeout, stalls };
     await runWorker(this.#deps, { ...spec, takesOverKeys: true }, (worker) =>
       new PartitionWorker(worker, settings, call, history).run().finally(() => history.addLostLease(worker.lease)),
     );

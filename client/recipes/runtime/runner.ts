@@ -5,6 +5,7 @@ import { nextSerial } from '../../core/error-origin.js';
 import { type Cause, type ErrorFate, fateOf, type WorkKind } from '../../core/work-fate.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
+import { traceCallback, type Traced } from './callback-trace.js';
 import { carriedCauses } from './error-causes.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { outlastGrace } from './under-lease.js';
@@ -30,6 +31,8 @@ export interface Work {
   readonly excuses?: number;
   /** Returns whether a loss or a stop has preceded `error`. */
   readonly causeOf?: (error: unknown) => Cause | undefined;
+  /** Describes the callback to tracers. Without it, the callback stays in the trace of its caller. */
+  readonly traced?: (() => Traced) | undefined;
 }
 
 export interface Thrown {
@@ -74,11 +77,15 @@ export async function runHeld<Result>(
 ): Promise<WorkEnd<Awaited<Result>>> {
   const { kind, name, lease } = work;
   const started = nextSerial();
+  const tracer = traceCallback(work.traced);
+  const call = tracer === undefined ? callback : (): Result => tracer.run(callback);
   try {
-    const result = await (name === undefined ? callback() : deps.tasks.ownCallbacks.run(name, lease, callback));
+    const result = await (name === undefined ? call() : deps.tasks.ownCallbacks.run(name, lease, call));
     deps.tasks.checkReturn(work.task);
+    tracer?.returned();
     return { fate: 'done', result };
   } catch (error) {
+    tracer?.failed(error);
     const carried = carriedCauses(error, deps.state(), lease, started);
     const classify = (): Thrown => {
       const causes = carried.concat(work.causeOf?.(error) ?? []);

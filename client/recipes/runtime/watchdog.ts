@@ -3,6 +3,7 @@ import type { Lease } from '../../api/lease.js';
 import { onProgress } from '../../api/progress.js';
 import type { Timer } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
+import { traceStall } from './callback-trace.js';
 import type { RunnerDeps } from './runner.js';
 import type { Task } from './running-tasks.js';
 
@@ -47,10 +48,15 @@ export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Wat
     for (const timer of timers.splice(0)) timer?.cancel();
   };
   const startDeadline = (ms: number, stall: Stall): Deadline => {
+    const onExpired = (): void => {
+      if (!isWatched()) return;
+      traceStall(handle, stall.option);
+      onStall(stall);
+    };
     const deadline = new Deadline(deps, lease, ms, () => {
       cancel();
       if (!isWatched()) return;
-      timers.push(deps.tasks.closeCalls.expire(deps.clock, task, () => isWatched() && onStall(stall)));
+      timers.push(deps.tasks.closeCalls.expire(deps.clock, task, onExpired));
     });
     timers.push(deadline);
     return deadline;

@@ -16,6 +16,7 @@ import type { NamesOf } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { Admission } from './admission.js';
+import { runDetached } from './callback-trace.js';
 import { RETURN_MS } from './close-calls.js';
 import type { EndLoop } from './closing.js';
 import { RangeMirror, type RecipeDeps } from './range-mirror.js';
@@ -223,7 +224,8 @@ export async function runWorker(
   const task: WorkerTask = { stop, stopSignal: stopping.signal, hasStartedCallback: false };
   const forget = onAbort(signal, stop);
   try {
-    await deps.tasks.track(task, runPeriods(deps, spec, ttl, task, work));
+    const periods = runDetached(() => runPeriods(deps, spec, ttl, task, work));
+    await deps.tasks.track(task, periods);
   } catch (error) {
     throw task.hasStartedCallback ? withUnknownOutcome(error) : error;
   } finally {
