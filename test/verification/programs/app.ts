@@ -3,6 +3,7 @@ import type { Client } from '../../../client/index.js';
 import { runCallback } from './callback.js';
 import { checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.js';
 import { mayBeLate, mayStayOpenMs } from './exceptions.js';
+import { checkLoops } from './loops.js';
 import { recipeOf } from './recipes.js';
 import { type App, codeOf, OwnError, type ServiceRun, type World } from './world.js';
 
@@ -46,11 +47,15 @@ async function serve(world: World, app: App, service: ServiceRun): Promise<void>
     try {
       await invoke((work) => runCallback(world, invocation, work));
       checkResolution(world, invocation);
+      checkLoops(world, invocation);
     } catch (error) {
       world.cluster.note(`${app.name}: ${service.name} rejects with ${String(error)}`);
-      if (app.stoppedAt === undefined && !(error instanceof OwnError)) service.rejections.add(codeOf(error));
+      const isOwnFailure = error instanceof OwnError || invocation.calls.at(-1)?.isSuperseded;
+      if (app.stoppedAt === undefined && !isOwnFailure) service.rejections.add(codeOf(error));
       checkRejection(world, invocation, error);
+      checkLoops(world, invocation, error);
     }
+    invocation.isSettled = true;
     app.pending.delete(service);
     checkWait(world, invocation);
     await app.process.sleep(world.isCalm ? 3 * RETRY_MS : RETRY_MS);

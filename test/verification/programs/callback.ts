@@ -2,15 +2,18 @@
 import { checkLoss, checkOwnership, checkStart, type Invocation } from './checks.js';
 import { closeAfterWork, registerCloser } from './closers.js';
 import { APPROVAL_KEY } from './inputs.js';
+import { runLoop } from './loops.js';
 import { type Behavior, uses } from './plan.js';
+import { checkProgress, checkStall, hangsForGood, reportProgress } from './stalls.js';
 import { runNested, takeStep } from './steps.js';
-import { type Call, callsFor, codeOf, isHeld, OwnError, type Work, type World } from './world.js';
+import { type Call, callsFor, codeOf, OwnError, type Work, type World } from './world.js';
 
 const STEP_MS = 2_000;
 const CALM: Behavior = { ms: 0, obeys: 'stopSignal' };
 
 /** Resolves with the index of the call in its service. */
-export function runCallback(world: World, { app, service, calls }: Invocation, work: Work): Promise<number> {
+export function runCallback(world: World, invocation: Invocation, work: Work): Promise<number> {
+  const { app, service, calls } = invocation;
   // The behavior does not depend on the order of the items, which can differ between releases.
   const turn = work.item + callsFor(service, work.item).length;
   const behavior = (!world.isCalm && service.behaviors[turn % service.behaviors.length]) || CALM;
@@ -20,6 +23,7 @@ export function runCallback(world: World, { app, service, calls }: Invocation, w
     service,
     lost: work.signals.lostSignal ?? work.signals.signal,
     startedAt: world.now,
+    progressAt: world.now,
   };
   world.cluster.note(
     `${app.name} starts ${service.name}/${work.item} with token ${work.owner.token}: ${JSON.stringify(behavior)}`,
@@ -27,6 +31,7 @@ export function runCallback(world: World, { app, service, calls }: Invocation, w
   checkStart(world, call);
   service.calls.push(call);
   calls.push(call);
+  void runLoop(world, invocation, call, behavior);
   if (!behavior.untraced) return record(world, call, behavior);
   // V8 follows a promise's own `resolve` function, but not a function that calls it.
   return new Promise((resolve, reject) => void record(world, call, behavior).then((index) => resolve(index), reject));
@@ -36,6 +41,7 @@ async function record(world: World, call: Call, behavior: Behavior): Promise<num
   const { app, service, lost } = call;
   const onLost = (): void => {
     call.lostAt = world.now;
+    checkStall(world, call);
     checkLoss(world, call);
   };
   lost.addEventListener('abort', onLost);
@@ -45,11 +51,11 @@ async function record(world: World, call: Call, behavior: Behavior): Promise<num
     return service.calls.indexOf(call);
   } catch (error) {
     call.error = error;
+    call.hasTimedOutConnected = codeOf(error) === 'DEADLINE_EXCEEDED' && app.client.state === 'connected';
     if (error instanceof TypeError) world.report('type-error', service, error.stack);
     throw error;
   } finally {
     call.endedAt = world.now;
-    call.wasHeldAtEnd = isHeld(call);
     lost.removeEventListener('abort', onLost);
     const end = call.error ? codeOf(call.error) : call.isFinished ? 'finished' : 'unfinished';
     world.cluster.note(
@@ -64,12 +70,14 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
   const pause = async (ms: number): Promise<void> => {
     await app.process.sleep(ms);
     checkOwnership(world, call);
+    if (call.endedAt === undefined) checkProgress(world, call);
   };
   const workFor = async (ms: number, obeyed = signals): Promise<void> => {
     await pause(ms);
     if (app.isTornDown) return;
     if (obeys) obeyed[obeys]?.throwIfAborted();
     if (step) await takeStep(world, call, step);
+    if (behavior.reports || world.isCalm) reportProgress(world, call);
   };
 
   registerCloser(world, call, behavior);
@@ -80,7 +88,8 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
     call.hasWorked = end !== 'throw' && !app.isTornDown;
   });
   if (end === 'throw') throw new OwnError();
-  while (end === 'hang' && !world.isCalm) await pause(STEP_MS);
+  call.hangs = end === 'hang';
+  while (call.hangs && (!world.isCalm || hangsForGood(world, call))) await pause(STEP_MS);
   if (app.isTornDown || (end === 'watch' && !(await isApproved(call)))) return;
   const runsUntilStopped = uses(service, ['lead', 'partitions']) && !end && !behavior.close;
   while (runsUntilStopped && !signals.stopSignal?.aborted) await workFor(STEP_MS);

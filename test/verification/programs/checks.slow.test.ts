@@ -1,13 +1,23 @@
 /** Runs programs on clients with deliberate bugs, which the generator must report. */
+import { once } from 'node:events';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
-import { type Client, isLockLost, isQuorateError, put } from '../../../client/index.js';
+import { type Client, isLockLost, isQuorateError, put, reportProgress } from '../../../client/index.js';
 import { fenced } from '../../../client/integrations/fence/index.js';
 import { testCluster, type TestProcess } from '../../../testing/index.js';
 import { compare } from './baseline.js';
 import { drawPlan } from './draw.js';
 import { forRelease } from './options.js';
-import { type Behavior, CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan, type Recipe } from './plan.js';
+import {
+  type Behavior,
+  CLOSERS,
+  type Fault,
+  LONG_GRACE_MS,
+  type Options,
+  type Plan,
+  type Recipe,
+  WITH_CALLBACK,
+} from './plan.js';
 import type { Product } from './product.js';
 import { type Result, runPlan } from './run.js';
 import { shrink } from './shrink.js';
@@ -16,7 +26,16 @@ type Bug = (client: Client, process: TestProcess) => unknown;
 type Callback = (argument: unknown) => Promise<unknown>;
 type Run = (callback: Callback, options: Options) => Promise<unknown>;
 
-const correct: Product = { version: '1.0.0', testCluster, fenced, isLockLost, isQuorateError, put, LeaseDefinition };
+const correct: Product = {
+  version: '1.0.0',
+  testCluster,
+  fenced,
+  isLockLost,
+  isQuorateError,
+  put,
+  reportProgress,
+  LeaseDefinition,
+};
 
 function productWith(bug: Bug): Product {
   return {
@@ -85,7 +104,30 @@ const closesLate: Bug = (client, { sleep }) =>
 const leaksTimerInFirstProcess: Bug = ({ clock }, { name, sleep }) =>
   name === 'p0.0' && sleep(1).then(() => clock.setTimer(() => undefined, 600_000));
 const neverDisconnects: Bug = ({ lease }) => patch(lease, 'revokeAll', () => () => new Promise(() => undefined));
+const neverAborts = (signal: 'signal' | 'stopSignal'): Bug =>
+  inRecipes((run) => (callback, options) => {
+    const value = new AbortController().signal;
+    return run((argument) => callback(Object.defineProperty(argument, signal, { value })), options);
+  });
+const resolvesAfterLoss = inRecipes(
+  (run) =>
+    (...args) =>
+      run(...args).catch(() => undefined),
+);
+/** Treats a leader's callback as ended when its term is lost. */
+const forgetsOldLeader: Bug = (client) =>
+  patch<Client['election']>(client, 'election', (create) => (...args) => {
+    const election = create(...args);
+    patch<Run>(
+      election,
+      'lead',
+      (lead) => (callback, options) =>
+        lead((term) => Promise.race([callback(term), once(Object(term).signal, 'abort')]), options),
+    );
+    return election;
+  });
 
+const STALLS: Options = { progressTimeout: 3_000 };
 const OUTAGE: Fault = { kind: 'down', at: 3_000, ms: 15_000, target: 0 };
 const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
 
@@ -137,9 +179,68 @@ describe('the checks', () => {
     ],
     [['timer-after-close'], leaksTimerInFirstProcess, planOf('queue', { close: 'awaited' }, {}, OUTAGE)],
     [['stays-open'], neverDisconnects, planOf('mutex')],
+    [['loop-beside-successor'], neverAborts('signal'), planOf('queue', { end: 'throw', loop: 'signal' })],
+    [
+      ['loop-beside-successor'],
+      neverAborts('stopSignal'),
+      planOf('mutex', { end: 'hang', loop: 'stopSignal' }, STALLS),
+    ],
+    [['failure-uses-no-attempt'], overrides({ attempts: 3 }), planOf('queue', { nest: 'steal' }, { attempts: 1 })],
+    [
+      ['failure-uses-no-attempt'],
+      overrides({ attempts: 3 }),
+      planOf('queue', { end: 'hang' }, { ...STALLS, attempts: 1 }),
+    ],
+    [
+      ['stall-ignored', 'no-takeover'],
+      overrides({ progressTimeout: undefined }),
+      planOf('queue', { end: 'hang' }, STALLS),
+    ],
+    [['stall-ignored'], neverAborts('stopSignal'), planOf('mutex', { end: 'hang' }, STALLS)],
+    [
+      ['stall-despite-progress'],
+      overrides({ progressTimeout: 1_500 }),
+      planOf('mutex', { ms: 12_000, reports: true }, STALLS),
+    ],
+    [
+      ['stall-in-grace'],
+      overrides({ outageGrace: undefined }),
+      planOf('mutex', { end: 'hang' }, { progressTimeout: 7_000, outageGrace: LONG_GRACE_MS }, OUTAGE),
+    ],
+    [['success-after-loss'], resolvesAfterLoss, { ...planOf('mutex', {}, STALLS), processes: 1 }],
+    [['stalled-process-returns'], forgetsOldLeader, planOf('lead', { end: 'hang' }, STALLS)],
   ])('report %j only for a faulty client', async (checks, bug, plan) => {
     expect(checksOf(await runPlan(correct, plan))).toEqual([]);
     expect(checksOf(await runPlan(productWith(bug), plan))).toEqual(expect.arrayContaining(checks));
+  });
+});
+
+describe('a loop that an error has left running', () => {
+  const losesNestedLock: Fault = { kind: 'path', at: 2_000, ms: 13_000, target: 0 };
+
+  it.each([
+    ['signal', false],
+    ['signal', true],
+    ['stopSignal', false],
+    ['stopSignal', true],
+  ] as const)('ends by its %s before the next term, with restart: %s', async (loop, restart) => {
+    const plan = planOf('lead', { ms: 24_000, nest: 'request', loop }, { ttl: 30_000, restart }, losesNestedLock);
+    const { findings, timeline } = await runPlan(correct, plan);
+    expect(timeline.join('\n')).toContain('campaigns again');
+    expect(findings).toEqual([]);
+  });
+});
+
+describe('a callback that hangs', () => {
+  it.each(WITH_CALLBACK)('stalls, and another process continues: %s', async (recipe) => {
+    const plan = planOf(recipe, { end: 'hang', reports: true, loop: 'signal' }, STALLS, {
+      ...ABORT,
+      kind: 'dropReply',
+      ms: 30_000,
+    });
+    const { findings, timeline } = await runPlan(correct, plan);
+    expect(timeline.join('\n')).toContain('stalls in s0');
+    expect(findings).toEqual([]);
   });
 });
 

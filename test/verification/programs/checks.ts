@@ -1,10 +1,24 @@
 /** The rules of the recipe contract that are checked while a program runs. */
 import * as allowed from './exceptions.js';
 import { HANDLES, LOCK_RUNS, RECORDED, uses, WORKERS } from './plan.js';
-import { type App, type Call, callsFor, codeOf, isHeld, resourceOf, type ServiceRun, type World } from './world.js';
+import { checkReturn } from './stalls.js';
+import {
+  type App,
+  type Call,
+  callsFor,
+  codeOf,
+  hasSuccessor,
+  isHeld,
+  resourceOf,
+  type ServiceRun,
+  type World,
+} from './world.js';
 
 /** The time that a call may take after its `timeout`. `close` documents one second. */
 export const TIMEOUT_SLACK_MS = 1_100;
+
+/** The time in which a client without faults records a failure. */
+const RECORDING_MS = 500;
 
 /** One call of a recipe. */
 export interface Invocation {
@@ -12,6 +26,7 @@ export interface Invocation {
   readonly service: ServiceRun;
   readonly calledAt: number;
   readonly calls: Call[];
+  isSettled?: boolean;
 }
 
 /** Checks a callback that is not in the record yet. */
@@ -20,13 +35,25 @@ export function checkStart(world: World, call: Call): void {
   const { app, service, item } = call;
   const report = (check: string): void => world.report(check, service, `item ${item} in ${app.name}`);
   if (!isHeld(call)) report('starts-unheld');
-  if ((app.stoppedAt ?? now) < now && !uses(service, HANDLES)) report('starts-after-stop');
+  // A request with `steal` has no `signal`, so only `close` stops it.
+  const isStoppable = !uses(service, HANDLES) && !(service.options.steal && app.state === 'open');
+  if ((app.stoppedAt ?? now) < now && isStoppable) report('starts-after-stop');
+  checkReturn(world, call);
   if (!uses(service, RECORDED)) return;
   const earlier = callsFor(service, item);
   if (earlier.some((one) => one.isSuccess && !allowed.mayRepeat(world, one, call))) report('finished-work-repeats');
   const running = earlier.filter((one) => one.app === app && one.endedAt === undefined);
   if (running.some((one) => !allowed.mayRunBeside(plan, one, now))) report('beside-itself');
   if (service.recipe === 'cron' && earlier.length > (service.options.retries ?? 0)) report('too-many-runs');
+  const attempts = earlier.filter((one) => hasUsedAttempt(world, one)).length;
+  if (attempts >= (service.options.attempts ?? Infinity)) report('failure-uses-no-attempt');
+}
+
+/** Whether a stall or a steal has ended a job while nothing kept its client from recording that. */
+function hasUsedAttempt(world: World, { app, isStalled, isSuperseded, lostAt, endedAt }: Call): boolean {
+  if (!isStalled && !isSuperseded) return false;
+  const failedAt = lostAt ?? endedAt ?? Infinity;
+  return failedAt + RECORDING_MS < Math.min(world.firstFaultAt, app.stoppedAt ?? Infinity);
 }
 
 export function checkOwnership(world: World, call: Call): void {
@@ -35,9 +62,9 @@ export function checkOwnership(world: World, call: Call): void {
   if (call.endedAt !== undefined) return;
   const isOwner = isHeld(call);
   if (isOwner) call.heldAt = world.now;
-  if (allowed.mayBeEvicted(world.plan)) return;
+  if (allowed.mayBeEvicted(world.plan, service)) return;
   const resource = resourceOf(call);
-  call.wasOvertaken ||= service.calls.some((one) => one.owner.token > call.owner.token && resourceOf(one) === resource);
+  call.wasOvertaken ||= hasSuccessor(call);
   if (!call.wasOvertaken) return;
   if (isOwner) world.report('two-holders', service, resource);
   if (!call.lost.aborted && !allowed.maySignalLate(call)) world.report('signal-late', service, resource);
@@ -52,7 +79,8 @@ export function checkLoss(world: World, call: Call): void {
 }
 
 export function checkResolution(world: World, { app, service, calls }: Invocation): void {
-  if (uses(service, LOCK_RUNS) && calls.at(-1)?.wasOvertaken) world.report('success-after-loss', service);
+  const last = calls.at(-1);
+  if (uses(service, LOCK_RUNS) && (last?.wasOvertaken || last?.isStalled)) world.report('success-after-loss', service);
   if (uses(service, WORKERS) && app.stoppedAt === undefined) world.report('resolves-unstopped', service);
 }
 
@@ -75,7 +103,8 @@ export function checkRejection(world: World, { app, service, calls }: Invocation
   if (app.stoppedAt !== undefined || allowed.isCallbackFailure(error) || allowed.isOwnTimeout(service, error)) return;
   if (last === undefined) report('waiter-fails');
   else if (uses(service, [...WORKERS, 'lead'])) {
-    if (!allowed.mayLeaveElection(service, error) && !allowed.isFailureOfWork(last, world.now)) report('service-ends');
+    const isFailure = allowed.isFailureOfWork(last, world.now) && !(last.isStalled && uses(service, WORKERS));
+    if (!allowed.mayLeaveElection(service, error) && !isFailure) report('service-ends');
   } else if (last.isSuccess && !allowed.mayLoseLease(world.plan, service)) report('result-lost-in-grace');
 }
 

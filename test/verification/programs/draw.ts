@@ -11,6 +11,7 @@ import {
   HANDLES,
   LOCK_RUNS,
   NESTS,
+  type Options,
   OUTAGES,
   type Plan,
   type Recipe,
@@ -66,7 +67,21 @@ function drawService(seed: number, name: string, isCloser: boolean): Service {
     close: isCloser ? pick(random, CLOSERS) : undefined,
     untraced: sometimes(random, 0.3, [true]),
   });
-  return { name, recipe, options, behaviors: Array.from({ length: 1 + random.below(2) }, drawBehavior) };
+  const behaviors = Array.from({ length: 1 + random.below(2) }, drawBehavior);
+  return { name, recipe, options, behaviors: withTraits(streamOf(seed, `${name} traits`), behaviors, options) };
+}
+
+/** Adds loops, steals and progress. They have their own random stream, so that recorded seeds keep their other draws. */
+function withTraits(random: Random, behaviors: readonly Behavior[], { progressTimeout }: Options): Behavior[] {
+  // A steal needs a second callback that holds the lock, so the behaviors share it.
+  const steals = chance(random, 0.1);
+  return behaviors.map((behavior) => ({
+    ...behavior,
+    loop: sometimes(random, 0.5, ['signal', 'stopSignal']),
+    reports: sometimes(random, 0.6, [true]),
+    nest: steals ? 'steal' : behavior.nest,
+    end: chance(random, 0.3) && progressTimeout !== undefined ? 'hang' : behavior.end,
+  }));
 }
 
 /** Returns a long fault that hits the first callbacks, and a second fault during it or just after it. */

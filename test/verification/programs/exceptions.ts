@@ -6,13 +6,13 @@ import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
 import { type App, type Call, codeOf, OwnError, type World } from './world.js';
 
 /** Contract, Stopping a callback: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
-export function mayBeEvicted(plan: Plan): boolean {
-  return hasFault(plan, 'steal', 'revoke');
+export function mayBeEvicted(plan: Plan, { options }: Service): boolean {
+  return options.steal === true || hasFault(plan, 'steal', 'revoke');
 }
 
 /** Contract, Work during an outage: "A process that alone is cut off or paused loses its work after the TTL, also with `outageGrace`." */
-export function mayLoseOwnership(plan: Plan): boolean {
-  return mayBeEvicted(plan) || hasFault(plan, 'isolate', 'pause');
+export function mayLoseOwnership(plan: Plan, service: Service): boolean {
+  return mayBeEvicted(plan, service) || hasFault(plan, 'isolate', 'pause');
 }
 
 /** Contract, Timeouts during an outage: "In a paused process, timeouts and signals are late by the length of the pause." */
@@ -26,18 +26,14 @@ export function maySignalLate({ app, service }: Call): boolean {
 }
 
 /** Contract, Work during an outage: "With the option, they abort when the grace period has passed too." */
-export function mayLoseLease(plan: Plan, { options }: Service): boolean {
-  return options.outageGrace !== LONG_GRACE_MS || mayLoseOwnership(plan);
+export function mayLoseLease(plan: Plan, service: Service): boolean {
+  return service.options.outageGrace !== LONG_GRACE_MS || mayLoseOwnership(plan, service);
 }
 
-/**
- * Contract, Work during an outage: "A client that closes or exits before it reconnects records nothing."
- * Contract, Work during an outage: "A cron run that returns during its grace period succeeds only if the cluster confirms its lock."
- */
-export function mayStayUnrecorded(plan: Plan, { app, service, wasHeldAtEnd, lost }: Call): boolean {
+/** Contract, Work during an outage: "A client that closes or exits before it reconnects records nothing." */
+export function mayStayUnrecorded(plan: Plan, { app, service }: Call): boolean {
   return (
-    mayLoseOwnership(plan) ||
-    (service.recipe === 'cron' && wasHeldAtEnd === false && lost.aborted) ||
+    mayLoseOwnership(plan, service) ||
     (app.state !== 'open' && hasFault(plan, 'down', 'quorum', 'path', 'leaderKill', 'dropReply', 'kill'))
   );
 }
@@ -54,15 +50,18 @@ export function mayRepeat({ plan, apps }: World, earlier: Call, next: Call): boo
   return isTaken || next.service.recipe === 'feed' || mayStayUnrecorded(plan, earlier);
 }
 
-/** Contract, Stopping a callback: "A job or cron run that outlasts its `jobTimeout` has failed, and its retry does not wait for it." */
-export function hasTimedOut({ service, startedAt, endedAt }: Call, now: number): boolean {
+/** Contract, Stalled callbacks: "A job or cron run uses an attempt, and its retry does not wait for the callback." */
+export function hasTimedOut({ service, startedAt, endedAt, isStalled }: Call, now: number): boolean {
+  if (isStalled) return true;
   // The consumer starts the timer shortly before the callback.
   return (endedAt ?? now) - startedAt >= (service.options.jobTimeout ?? Infinity) - 1;
 }
 
 /** Contract, Work during an outage: "If a callback outlives its lease in an outage, the client waits up to 30 s for it" */
 export function mayRunBeside(plan: Plan, earlier: Call, now: number): boolean {
-  return now - (earlier.lostAt ?? now) >= 30_000 || mayLoseOwnership(plan) || hasTimedOut(earlier, now);
+  return (
+    now - (earlier.lostAt ?? now) >= 30_000 || mayLoseOwnership(plan, earlier.service) || hasTimedOut(earlier, now)
+  );
 }
 
 /** Contract, Timeouts during an outage: "The call then rejects with `DEADLINE_EXCEEDED` or `CANCELED`." */
@@ -87,10 +86,27 @@ export function mayLeaveElection({ recipe, options }: Service, error: unknown): 
   );
 }
 
-/** Contract, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work." */
+/**
+ * Contract, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work."
+ * Contract, Work during an outage: "Three losses are ordinary errors: that of an outer lock, that of a lock which the callback acquired with `steal`, and a stall."
+ */
 export function isFailureOfWork(call: Call, now: number): boolean {
-  const isPauseTimeout = mayBeLate(call.app) && codeOf(call.error) === 'DEADLINE_EXCEEDED';
-  return isCallbackFailure(call.error) || isPauseTimeout || hasTimedOut(call, now);
+  return (
+    isCallbackFailure(call.error) ||
+    call.hasTimedOutConnected === true ||
+    call.isSuperseded === true ||
+    hasTimedOut(call, now)
+  );
+}
+
+/** Contract, Work during an outage: "With `outageGrace`, `jobTimeout` and `progressTimeout` do not count an outage." */
+export function mayStallLate({ app, service }: Call): boolean {
+  return service.options.outageGrace !== undefined || mayBeLate(app);
+}
+
+/** Contract, Stopping a callback: "always before the client passes a running callback's ownership on" */
+export function mayKeepSignals({ service, endedAt }: Call): boolean {
+  return service.recipe === 'cron' && endedAt !== undefined;
 }
 
 /** Contract, Giving up a lease: "The client retries the revocation until `client.close()`." */

@@ -31,6 +31,7 @@ export async function leasesOf({ operator, product }: World) {
 
 function inject(world: World, fault: Fault): Repair {
   const { cluster, plan } = world;
+  world.firstFaultAt = Math.min(world.firstFaultAt, world.now);
   switch (fault.kind) {
     case 'down':
       return crash(world, cluster.members);

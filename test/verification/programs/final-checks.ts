@@ -3,7 +3,8 @@ import * as allowed from './exceptions.js';
 import { leasesOf } from './faults.js';
 import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
 import { cronItem, PARTITIONS } from './recipes.js';
-import { type App, callsFor, codeOf, isHeld, type ServiceRun, type World } from './world.js';
+import { hangsForGood } from './stalls.js';
+import { type App, type Call, callsFor, codeOf, isHeld, type ServiceRun, type World } from './world.js';
 
 const POLL_MS = 2_000;
 const RECOVERY_MS_MAX = 120_000;
@@ -22,7 +23,8 @@ export async function checkRecovery(world: World): Promise<void> {
   });
   for (const service of stopping()) world.report('pending-after-stop', service);
   for (const service of world.services) {
-    if (stuck.has(service)) world.report('no-progress', service);
+    if (stuck.has(service))
+      world.report(hangingCalls(world, service).length > 0 ? 'no-takeover' : 'no-progress', service);
     else if (service.recipe === 'queue') await cluster.advanceUntil(checkJobs(world, service));
     else if (service.recipe === 'cron') await cluster.advanceUntil(checkHistory(world, service));
   }
@@ -56,7 +58,13 @@ async function pollUntil(world: World, isDone: () => boolean | Promise<boolean>)
   while (!(await isDone()) && world.now < deadline) await world.cluster.advance(POLL_MS);
 }
 
+function hangingCalls(world: World, { calls }: ServiceRun): readonly Call[] {
+  return calls.filter((call) => call.hangs && hangsForGood(world, call));
+}
+
 async function hasRecovered(world: World, service: ServiceRun): Promise<boolean> {
+  const hanging = hangingCalls(world, service);
+  if (hanging.some(({ lost }) => !lost.aborted)) return false;
   const running = world.apps.filter(({ stoppedAt }) => stoppedAt === undefined);
   switch (service.recipe) {
     case 'registry': {
@@ -76,7 +84,7 @@ async function hasRecovered(world: World, service: ServiceRun): Promise<boolean>
       return new Set(owners.map(({ item }) => item)).size === PARTITIONS;
     }
     case 'lead':
-      return service.calls.some(({ heldAt = 0 }) => heldAt > world.calmAt);
+      return service.calls.some((call) => (call.heldAt ?? 0) > world.calmAt && !hanging.includes(call));
     default:
       return service.calls.some(({ startedAt }) => startedAt > world.calmAt);
   }

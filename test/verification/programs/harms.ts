@@ -21,10 +21,11 @@ export function harmsOf(service: ServiceRun, calmAt: number): readonly Harm[] {
     amount,
     tolerance,
   });
-  // A faster release reaches more of the jobs that always throw, so those do not count.
-  const dead = [...service.deadLetters].filter(
-    (job) => !callsFor(service, job).every(({ error }) => error instanceof OwnError),
-  );
+  // A faster release reaches more of the jobs that always throw, so those do not count. Nor do jobs that a steal has canceled.
+  const dead = [...service.deadLetters].filter((job) => {
+    const calls = callsFor(service, job);
+    return !calls.every(({ error }) => error instanceof OwnError) && !calls.some(({ isSuperseded }) => isSuperseded);
+  });
   return [
     ...[...service.rejections].map((code) => harm(`rejection:${code}`, 1)),
     harm('dead-letters', dead.length),

@@ -21,13 +21,17 @@ export interface Behavior {
   readonly ms: number;
   /** The signal whose reason the work throws. */
   readonly obeys?: 'signal' | 'stopSignal' | undefined;
+  /** The signal that ends a parallel loop. Without it, the callback starts no loop. */
+  readonly loop?: 'signal' | 'stopSignal' | undefined;
+  /** Calls `reportProgress` after each step of the work. */
+  readonly reports?: boolean | undefined;
   /** The call that the work repeats. */
   readonly step?: (typeof STEPS)[number] | undefined;
-  /** The recipe or `finally` block around the work. */
-  readonly nest?: (typeof NESTS)[number] | undefined;
+  /** The recipe or `finally` block around the work. With `steal`, all callbacks of the service take the same lock. */
+  readonly nest?: (typeof NESTS)[number] | 'steal' | undefined;
   /** Obeys the signal of the nested recipe instead of the callback's own. */
   readonly obeysInner?: boolean | undefined;
-  /** The action after the work. `hang` and `watch` last until the faults have ended. */
+  /** The action after the work. `hang` and `watch` last until the faults have ended, but see `hangsForGood`. */
   readonly end?: 'throw' | 'hang' | 'watch' | 'commit' | undefined;
   /** The place from which the callback closes its client. */
   readonly close?: (typeof CLOSERS)[number] | undefined;
@@ -40,7 +44,10 @@ export interface Options {
   readonly outageGrace?: number;
   readonly timeout?: number;
   readonly jobTimeout?: number;
+  readonly progressTimeout?: number;
+  readonly attempts?: number;
   readonly retries?: number;
+  readonly steal?: boolean;
   readonly [name: string]: unknown;
 }
 

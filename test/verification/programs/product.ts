@@ -14,6 +14,8 @@ export interface Product {
   readonly isLockLost: typeof isLockLost;
   readonly isQuorateError: typeof isQuorateError;
   readonly put: typeof put;
+  /** Absent before 0.9.0. */
+  reportProgress?(handle: object): void;
   readonly LeaseDefinition: typeof LeaseDefinition;
 }
 

@@ -26,7 +26,12 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
   let nextKey = 0;
 
   const commitWith = (last: () => Op<unknown>) => (write: Op<unknown>) => client.txn().then(write, last()).commit();
-  const owned = (owner: Work['owner'] & Work['signals'], item: number): Work => ({ item, owner, signals: owner });
+  const owned = (owner: Work['owner'] & Work['signals'], item: number): Work => ({
+    item,
+    handle: owner,
+    owner,
+    signals: owner,
+  });
   const locked = (grant: Work['owner'] & Work['signals'] & Pick<Grant, 'releaseOp'>, item = 0): Work => ({
     ...owned(grant, item),
     commit: commitWith(() => grant.releaseOp()),
@@ -38,7 +43,9 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
   };
 
   const recipes: Record<Recipe, (callback: Callback) => Promise<unknown>> = {
-    request: (callback) => client.locks.request(name, options, (grant) => callback(locked(grant))),
+    // The Web Locks API refuses `steal` together with `signal`.
+    request: (callback) =>
+      client.locks.request(name, service.options.steal ? service.options : options, (grant) => callback(locked(grant))),
     mutex: (callback) => client.mutex(name).run((grant) => callback(locked(grant)), options),
     cached: (callback) =>
       (cached ??= client.mutex(name, { keepFor: 20_000 })).run((grant) => callback(locked(grant)), options),
@@ -65,7 +72,14 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
             : 'entries' in batch
               ? batch.entries.map(({ key }) => key)
               : [];
-        return callback({ item: 0, owner: batch.grant, signals: batch, keys, commit: (write) => batch.commit(write) });
+        return callback({
+          item: 0,
+          handle: batch,
+          owner: batch.grant,
+          signals: batch,
+          keys,
+          commit: (write) => batch.commit(write),
+        });
       }, options),
     async acquire(callback) {
       const grant = await client.mutex(name).acquire(options);

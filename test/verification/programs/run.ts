@@ -58,5 +58,6 @@ async function play(world: World): Promise<void> {
   world.calmAt = world.now;
   world.cluster.note('the faults have ended');
   await checkRecovery(world);
+  world.isEnding = true;
   await checkShutdown(world);
 }

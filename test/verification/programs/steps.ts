@@ -43,6 +43,8 @@ export function runNested<Result>(
       return work();
     case 'request':
       return client.locks.request(name, work);
+    case 'steal':
+      return runWithSteal(call, work);
     case 'once':
       return client.once(name, work);
     case 'acquire':
@@ -52,6 +54,18 @@ export function runNested<Result>(
         .then((grant) => withCleanup(work(grant), () => grant.release()));
     case 'cleanup':
       return withCleanup(work(), () => process.sleep(2_000));
+  }
+}
+
+async function runWithSteal<Result>(call: Call, work: (inner: Work['signals']) => Promise<Result>): Promise<Result> {
+  let lock: Work['signals'] | undefined;
+  try {
+    return await call.app.client.locks.request(`${call.service.name}-newest`, { steal: true }, (grant) =>
+      work((lock = grant)),
+    );
+  } catch (error) {
+    call.isSuperseded = lock?.signal.aborted === true;
+    throw error;
   }
 }
 

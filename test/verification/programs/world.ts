@@ -40,6 +40,8 @@ type Owner = Pick<Grant, 'token' | 'assertHeld'>;
 export interface Work {
   /** The job, `once` key, scheduled time, partition or permit. Otherwise 0. */
   readonly item: number;
+  /** The argument as the recipe has passed it. */
+  readonly handle: object;
   readonly owner: Owner;
   readonly signals: {
     readonly signal: AbortSignal;
@@ -58,6 +60,8 @@ export interface Call extends Work {
   readonly service: ServiceRun;
   readonly lost: AbortSignal;
   readonly startedAt: number;
+  /** The time of the last `reportProgress`, or of the start. */
+  progressAt: number;
   /** The last time at which the running callback was the owner. */
   heldAt?: number;
   lostAt?: number;
@@ -69,10 +73,18 @@ export interface Call extends Work {
   isFinished?: boolean;
   /** The callback has finished and returned before its signal aborted. */
   isSuccess?: boolean;
-  /** Whether `assertHeld` passed when the callback ended. */
-  wasHeldAtEnd?: boolean;
+  /** The callback has ended with the timeout of a call, while its client was connected. */
+  hasTimedOutConnected?: boolean;
   /** A callback with a higher token has started during this one. */
   wasOvertaken?: boolean;
+  /** The signal has aborted because of `progressTimeout`. */
+  isStalled?: boolean;
+  /** The callback has reached a `hang`. */
+  hangs?: boolean;
+  /** The callback has failed because it has lost the lock that it took with `steal`. */
+  isSuperseded?: boolean;
+  /** The loop has run beside a successor after the callback had ended. */
+  hasLeftLoop?: boolean;
 }
 
 export interface ServiceRun extends Service {
@@ -102,6 +114,9 @@ export class World {
   inputs = 0;
   /** From this time on, no fault is active, and all callbacks are short and correct. */
   calmAt = Infinity;
+  firstFaultAt = Infinity;
+  /** True after the checks of the recovery. */
+  isEnding = false;
 
   constructor(
     readonly product: Product,
@@ -159,6 +174,12 @@ export function callsFor(service: ServiceRun, item: number): readonly Call[] {
 /** Names what a call owns. All runs of a schedule share one lock. */
 export function resourceOf({ service, item }: Call): string {
   return `${service.name}/${service.recipe === 'cron' ? 0 : item}`;
+}
+
+/** Whether a callback with a higher token has started for the same resource. */
+export function hasSuccessor(call: Call): boolean {
+  const resource = resourceOf(call);
+  return call.service.calls.some((one) => one.owner.token > call.owner.token && resourceOf(one) === resource);
 }
 
 export function codeOf(error: unknown): string {
