@@ -65,6 +65,7 @@ import { Partitions, type PartitionsOptions } from './recipes/partitions/partiti
 import { Queue, type QueueOptions, withDefaultSchema } from './recipes/queue/queue.js';
 import { Registry } from './recipes/registry/registry.js';
 import type { WorkDeps } from './recipes/runtime/worker.js';
+import type { WorkReports } from './recipes/runtime/work-reports.js';
 
 /** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientDeps extends LeaseDeps {
@@ -91,6 +92,8 @@ export interface ClientDeps extends LeaseDeps {
   readonly abandon: (detail: string | undefined) => void;
   /** Settles when the in-process member has stopped. Undefined for network connections. */
   readonly memberEnded?: Promise<unknown> | undefined;
+  /** @internal @hidden */
+  readonly reports?: WorkReports;
   /** Closes the streams and connections. */
   readonly end: () => void;
 }
@@ -157,6 +160,7 @@ export class Client implements AsyncDisposable {
     this.#deps = deps;
     this.admin = deps.admin;
     this.#closing = new Closing({ ...deps, tasks: this.#tasks });
+    this.#tasks.stopSignal.addEventListener('abort', () => deps.reports?.flush());
     const { endLoop } = this.#closing;
     const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
     this.#txnDeps = kvDeps;

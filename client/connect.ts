@@ -31,7 +31,7 @@ import {
   retryChannel,
   TracedCaller,
 } from './api/tracing.js';
-import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
+import type { Caller, CallOptions, ClientCaller, ClientState } from './calls/caller.js';
 import { CredentialSource } from './calls/credentials.js';
 import { DroppedCalls } from './calls/dropped-calls.js';
 import { type Connectivity, createConnectivity } from './calls/connectivity.js';
@@ -61,6 +61,7 @@ import { guardedLogger } from './lib/guarded-logger.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { clientRandom, randomId } from './lib/random.js';
 import { Admission } from './recipes/runtime/admission.js';
+import { WorkReports } from './recipes/runtime/work-reports.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import type { Transport } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
@@ -494,10 +495,22 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     }
     deps.renewer?.useCluster(clusterId);
   });
+  const admin = new Admin(deps);
+  const state = (): ClientState => {
+    const { state: callerState = 'connected' } = caller;
+    return callerState === 'connected' ? deps.openStreams.state : callerState;
+  };
   return new Client({
     ...deps,
     admission: new Admission(deps),
-    admin: new Admin(deps),
+    admin,
+    reports: new WorkReports({
+      ...deps,
+      rpc: admin.rpc,
+      namespace: requests.namespace,
+      state,
+      isQuorate: isExactlyOnce,
+    }),
     caller: new TracedCaller(caller),
     isExactlyOnce,
     leaseKeeper,
@@ -512,10 +525,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     memberWallTime: () => deps.memberTime.wallTime(clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     streamRange: (request, options) => streamRange(deps, request, options),
-    state() {
-      const { state = 'connected' } = caller;
-      return state === 'connected' ? deps.openStreams.state : state;
-    },
+    state,
     lastFailure: () => caller.lastFailure,
     abandon: (detail) => caller.abandon?.(detail),
     stats() {

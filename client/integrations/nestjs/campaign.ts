@@ -4,6 +4,7 @@ import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Term } from '../../recipes/locks/term.js';
+import { reportFailedTerm } from '../../recipes/locks/term-report.js';
 import { traceFailure } from '../../recipes/runtime/callback-trace.js';
 import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
@@ -36,7 +37,10 @@ export async function campaign(
       if (!isAbortError(error, term.stopSignal)) {
         traceFailure(term, error);
         logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
-        if (!isOver() && !term.isStopped) term.abortAfterError();
+        if (!isOver() && !term.isStopped) {
+          if (term.state !== 'lost') reportFailedTerm(term, error);
+          term.abortAfterError();
+        }
       }
     }
     // Background work must stop before another instance can lead.

@@ -202,6 +202,7 @@ async function runJob(
     task,
     // The limits also apply after a loss, because this instance's retry waits for the job.
     isWatched: () => !(deps.tasks.stopSignal.aborted && grant.signal.aborted),
+    identify: () => ({ kind: 'lock-stalled', name: grant.firstName, token: grant.token }),
     onStall: ({ detail }) => {
       // This wins the race with a job that returns because of its signal.
       timedOut.resolve();

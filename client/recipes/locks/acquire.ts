@@ -41,6 +41,7 @@ import type { EndLoop } from '../runtime/closing.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
+import type { WorkReports } from '../runtime/work-reports.js';
 
 export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionPolicy {
   readonly state: () => ClientState;
@@ -58,6 +59,8 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
   readonly endLoop?: EndLoop;
   /** @internal @hidden */
   readonly backgroundReleases?: BackgroundReleases;
+  /** @internal @hidden */
+  readonly reports?: WorkReports;
   /** The client's name, or its host name and process ID. */
   readonly instance: string;
 }

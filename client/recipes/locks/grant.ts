@@ -322,6 +322,10 @@ export class Grant implements AsyncDisposable {
     const { names } = this.#args;
     return JSON.stringify(String(names[0])) + (names.length > 1 ? ` (and ${names.length - 1} more)` : '');
   }
+  /** @internal @hidden The name of the lock as the cluster stores it. For a `multiLock`, that of its first lock. */
+  get firstName(): Buffer {
+    return this.#args.names[0] as Buffer;
+  }
 
   /** @internal See `Ownership.onFenced`. */
   onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {

@@ -1,5 +1,6 @@
 /** Queues the acquire calls of one mutex object in call order (the `queue` option). */
 import { createDeferred } from '#common/deferred.js';
+import { BLOCKED_MS } from '#common/work-outcomes.js';
 import { KeyedQueue } from '../../calls/keyed-queue.js';
 import { checkMs } from '../../core/numbers.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -16,6 +17,8 @@ export class LocalAcquireQueue {
   readonly #queue: KeyedQueue;
   #calls = 0;
   #holder: Grant | null = null;
+  /** The calls that have given up behind the current holder. */
+  #timeouts: { readonly since: number; count: number } | undefined;
 
   constructor(deps: GrantDeps) {
     this.#deps = deps;
@@ -49,6 +52,7 @@ export class LocalAcquireQueue {
       await new Promise<void>((over) =>
         grant.whenOver(() => {
           this.#holder = null;
+          this.#timeouts = undefined;
           end();
           over();
         }),
@@ -60,10 +64,23 @@ export class LocalAcquireQueue {
     this.#deps.tasks.untilClosing(signal, enqueue).catch((error: Error) => {
       end();
       const isQueued = isQuorateError(error, 'DEADLINE_EXCEEDED') && error.timeoutReason === undefined;
+      if (isQueued || isQuorateError(error, 'CANCELED')) this.#countTimeout();
       reject(isQueued ? queueTimeout(this.#deps.state()) : error);
     });
     this.#reportWaiters();
     return promise;
+  }
+
+  /** The cluster detects a blocked lock by its waiters, but it has never seen those of this queue. */
+  #countTimeout(): void {
+    if (this.#holder === null) return;
+    const { clock, reports } = this.#deps;
+    const { firstName: name, token } = this.#holder;
+    this.#timeouts ??= { since: clock.now(), count: 0 };
+    this.#timeouts.count += 1;
+    const { since, count } = this.#timeouts;
+    const durationMs = clock.now() - since;
+    if (durationMs >= BLOCKED_MS) reports?.add({ kind: 'waits-timed-out', name, token, count, durationMs });
   }
 
   #reportWaiters(): void {

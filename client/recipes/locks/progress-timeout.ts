@@ -12,7 +12,7 @@ interface GrantCallback {
   /** The argument of the callback. Default: the grant. */
   readonly handle?: object;
   /** Called before the signals abort. */
-  readonly onStall?: () => void;
+  readonly onStall?: (detail: string) => void;
 }
 
 /** Takes `grant` away from a callback that stalls. Cancel the returned timer when the callback has ended. */
@@ -27,8 +27,9 @@ export function enforceProgressTimeout(deps: RunnerDeps, grant: Grant, callback:
       lease: grant.heldOn,
       task,
       isWatched: () => grant.canForfeit,
+      identify: () => ({ kind: 'lock-stalled', name: grant.firstName, token: grant.token }),
       onStall: ({ detail }) => {
-        onStall?.();
+        onStall?.(detail);
         grant.forfeit(detail);
       },
     },

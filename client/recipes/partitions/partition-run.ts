@@ -1,10 +1,12 @@
 /** Runs the application's function for one partition, and again after each error. */
+import { PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
+import { SERIES_GAP_MS } from '#common/work-outcomes.js';
 import { pause } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { logLateError } from '../runtime/late-errors.js';
-import { runWork, type Work } from '../runtime/runner.js';
+import { runWork, type Thrown, type Work } from '../runtime/runner.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { startWatchdog, stopWatching, type Watched } from '../runtime/watchdog.js';
 import type { Worker } from '../runtime/worker.js';
@@ -66,11 +68,13 @@ async function runUntilDone(
     causeOf: () => (signal.aborted ? 'afterStop' : undefined),
     traced: () => ({ target: 'partition', name: setName, partition: index, handle: partition }),
   };
+  const identity = { name: PARTITIONS_LAYOUT.directory + setName, partition: index, token: partition.token };
   const watched: Omit<Watched, 'task'> = {
     subject: 'the callback',
     handle: partition,
     lease,
     isWatched: () => !partition.isEnded,
+    identify: () => ({ kind: 'partition-stalled', ...identity }),
     onStall: ({ detail }) => {
       worker.warn(`partition ${index} is released: ${detail}`);
       stalls.onStall(partition, name);
@@ -89,13 +93,22 @@ async function runUntilDone(
     }
   };
   const mayStart = (): boolean => !signal.aborted && !worker.signal.aborted;
+  let failuresInSeries = 0;
+  const reportFailure = ({ error, causes }: Thrown, durationMs: number): void => {
+    if (causes.includes('outage')) return;
+    failuresInSeries = durationMs < SERIES_GAP_MS ? failuresInSeries + 1 : 1;
+    deps.reports?.add({ kind: 'partition-failed', ...identity, count: failuresInSeries, durationMs, error });
+  };
   for (let failures = 1; mayStart(); failures += 1) {
+    let startedAt = clock.now();
     const end = await runWork(deps, work, mayStart, () => {
+      startedAt = clock.now();
       partition.assertHeld();
       return worker.call(callBody, { stop });
     });
     if (end.fate === 'done' || end.fate === 'unstarted') return;
     if (end.fate === 'interrupted') return logLateError(logger, `the ended ${name}`, end.error);
+    reportFailure(end, clock.now() - startedAt);
     worker.warn(`partition ${index} failed and starts again: ${messageOf(end.error)}`, end.error);
     await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
   }

@@ -9,12 +9,14 @@ import { traceCallback, type Traced } from './callback-trace.js';
 import { carriedCauses } from './error-causes.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { outlastGrace } from './under-lease.js';
+import type { WorkReports } from './work-reports.js';
 
 export interface RunnerDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly tasks: RunningTasks;
   readonly state: () => ClientState;
+  readonly reports?: WorkReports;
 }
 
 /** The facts about a piece of work that only its recipe has. */

@@ -6,6 +6,7 @@ import { type Logger, warnOnce } from '../../lib/logger.js';
 import { traceStall } from './callback-trace.js';
 import type { RunnerDeps } from './runner.js';
 import type { Task } from './running-tasks.js';
+import type { Outcome } from './work-reports.js';
 
 /** The time limits of a callback, in milliseconds. An absent limit is Infinity. */
 export interface TimeLimits {
@@ -30,6 +31,8 @@ export interface Watched {
   readonly task: Task | undefined;
   /** Returns false if the callback has nothing left to give up, so that a limit no longer applies. */
   readonly isWatched: () => boolean;
+  /** Names the work in the report of a stall to the cluster. */
+  readonly identify: () => Outcome;
   /** Aborts the callback's signals, and gives its ownership up. It is called at most once. */
   readonly onStall: (stall: Stall) => void;
 }
@@ -42,7 +45,7 @@ export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Wat
   const jobTimeout = limits.jobTimeout ?? Infinity;
   const progressTimeout = limits.progressTimeout ?? Infinity;
   if (jobTimeout === Infinity && progressTimeout === Infinity) return undefined;
-  const { subject, handle, lease, task, isWatched, onStall } = watched;
+  const { subject, handle, lease, task, isWatched, identify, onStall } = watched;
   const timers: (Timer | undefined)[] = [];
   const cancel = (): void => {
     for (const timer of timers.splice(0)) timer?.cancel();
@@ -51,6 +54,7 @@ export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Wat
     const onExpired = (): void => {
       if (!isWatched()) return;
       traceStall(handle, stall.option);
+      deps.reports?.add(identify());
       onStall(stall);
     };
     const deadline = new Deadline(deps, lease, ms, () => {

@@ -1,6 +1,6 @@
 /**
  * Reports failed and stalled callbacks to the cluster, for `quoratectl doctor` and the alerts. A report is only a
- * diagnosis, so no work waits for it, its failure is silent, and it is not repeated. `close` discards unsent outcomes.
+ * diagnosis, so neither work nor `close` waits for it, its failure is silent, and it is not repeated.
  */
 import { shortClientName } from '#common/client-name.js';
 import {
@@ -13,12 +13,13 @@ import type { AdminRpc } from '../../admin/rpc.js';
 import type { ClientState } from '../../calls/caller.js';
 import { UINT32_MAX } from '../../core/numbers.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
 import { REPORT_SERVICE, type WireOutcome } from '../../wire/report-wire.js';
 
 export interface WorkReportsDeps {
   readonly rpc: Pick<AdminRpc, 'write'>;
-  readonly clock: Pick<Clock, 'setTimer'>;
+  readonly clock: Pick<Clock, 'setTimer' | 'defer'>;
   readonly instance: string;
   readonly namespace: Buffer | undefined;
   readonly closed: AbortSignal;
@@ -53,14 +54,12 @@ export class WorkReports {
   #unsentCount = 0;
   /** True while a request, or the pause after it, is in progress. */
   #isBusy = false;
-  #timer: Timer | undefined;
 
   constructor(deps: WorkReportsDeps) {
     this.#deps = deps;
-    deps.closed.addEventListener('abort', () => this.#timer?.cancel());
   }
 
-  /** Sends the first outcome at once, because a process often exits after an error. Later ones share a request. */
+  /** Sends the first outcomes in this tick, because a process often exits after an error. Later ones share a request. */
   add(outcome: Outcome): void {
     const { closed, isQuorate } = this.#deps;
     if (closed.aborted || !isQuorate()) return;
@@ -74,7 +73,9 @@ export class WorkReports {
       this.#unsentCount += 1;
     }
     this.#unsent.set(groupId, group.set(id, wire));
-    if (!this.#isBusy) this.#send();
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    this.#deps.clock.defer(() => this.#send());
   }
 
   #toWire({ kind, name, token, partition = 0, count = 0, durationMs = 0, error = '' }: Outcome): WireOutcome {
@@ -91,24 +92,38 @@ export class WorkReports {
     };
   }
 
+  /** Sends the unsent outcomes now. A closing client calls it, and does not wait for the response. */
+  flush(): void {
+    if (this.#unsentCount > 0 && this.#deps.state() === 'connected') this.#request().catch(() => undefined);
+  }
+
   #send(): void {
-    const { rpc, state } = this.#deps;
-    this.#isBusy = this.#unsentCount > 0;
+    const { state, closed } = this.#deps;
+    this.#isBusy = this.#unsentCount > 0 && !closed.aborted;
     if (!this.#isBusy) return;
     // During an outage, the request would only add to the attempts to reconnect.
     if (state() !== 'connected') return this.#pause(REPORT_INTERVAL_MS);
-    const outcomes = [...this.#unsent.values()].flatMap((group) => [...group.values()]);
-    this.#unsent.clear();
-    this.#unsentCount = 0;
-    rpc.write(REPORT_SERVICE, 'report', outcomes, { timeout: REPORT_INTERVAL_MS }).then(
+    this.#request().then(
       () => this.#pause(REPORT_INTERVAL_MS),
       (error: unknown) =>
         this.#pause(isQuorateError(error, 'UNIMPLEMENTED') ? UNSUPPORTED_PAUSE_MS : REPORT_INTERVAL_MS),
     );
   }
 
+  #request(): Promise<unknown> {
+    const outcomes = [...this.#unsent.values()].flatMap((group) => [...group.values()]);
+    this.#unsent.clear();
+    this.#unsentCount = 0;
+    return this.#deps.rpc.write(REPORT_SERVICE, 'report', outcomes, { timeout: REPORT_INTERVAL_MS });
+  }
+
   #pause(ms: number): void {
     const { clock, closed } = this.#deps;
-    if (!closed.aborted) this.#timer = clock.setTimer(() => this.#send(), ms);
+    if (closed.aborted) return;
+    const timer = clock.setTimer(() => {
+      forget();
+      this.#send();
+    }, ms);
+    const forget = onAbort(closed, () => timer.cancel());
   }
 }

@@ -30,6 +30,7 @@ import type { History } from '../../calls/history.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
+import type { WorkReports } from './work-reports.js';
 
 export interface WorkDeps extends RecipeDeps {
   readonly caller: Pick<Caller, 'call'>;
@@ -41,6 +42,8 @@ export interface WorkDeps extends RecipeDeps {
   readonly tasks: RunningTasks;
   readonly endLoop: EndLoop;
   readonly state: () => ClientState;
+  /** @internal @hidden */
+  readonly reports?: WorkReports;
   /** Names this process to operators. */
   readonly instance: string;
 }

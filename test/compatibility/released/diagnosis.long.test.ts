@@ -63,4 +63,26 @@ describe.runIf(requirePeer('quorate') && needsHistory())('diagnosis with members
       expect(overview).toMatch(/3 of 3 members reachable.*dead letter.*Locks lost.*mutex\/during.*deploy-7/);
     });
   });
+
+  it('works as before if a member lacks the reports of failed terms, and shows those that an upgraded member has', async () => {
+    await withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
+      const [old, upgraded] = cluster.members as [ClusterMember, ClusterMember];
+      await upgraded.stop();
+      await upgraded.start(quorateMain);
+      await cluster.untilSettled();
+      const logged: string[] = [];
+      const log = (message: string): void => void logged.push(message);
+      const logger = { debug() {}, info() {}, warn: log, error: log };
+      for (const member of [old, upgraded]) {
+        await using client = await connect(member.spec.endpoint, { timeout: 60_000, logger });
+        const fail = (): Promise<never> => Promise.reject(new Error('disk full'));
+        for (let term = 0; term < 3; term += 1)
+          await expect(client.election(member.name).lead(fail)).rejects.toThrow('disk full');
+        await client.kv.put('after', '');
+      }
+      expect(logged.filter((message) => /report|UNIMPLEMENTED/i.test(message))).toEqual([]);
+      expect(await ctl(old, 'elections ls')).not.toContain('disk full');
+      await expect.poll(() => ctl(upgraded, 'elections ls -o raw')).toBe(`${upgraded.name}\n`);
+    });
+  });
 });

@@ -36,9 +36,10 @@ function startReports() {
 }
 
 describe('WorkReports', () => {
-  it('sends the first outcome at once, in the encoding of the generated code', () => {
-    const { reports, requests } = startReports();
+  it('sends the first outcome at once, in the encoding of the generated code', async () => {
+    const { clock, reports, requests } = startReports();
     reports.add({ ...FAILED, partition: 7, count: 3, durationMs: 2 ** 40, error: new Error('é'.repeat(500)) });
+    await clock.advance(0);
     const names = { name: Buffer.from('shop/partitions/p'), client: 'worker-1', error: 'é'.repeat(200) };
     const numbers = { token: 2n ** 50n, partition: 7, count: 3, durationMs: 2 ** 32 - 1 };
     expect(requests).toEqual([[{ kind: 'partition-failed', ...names, ...numbers }]]);
@@ -46,6 +47,8 @@ describe('WorkReports', () => {
 
   it('sends one bounded request per interval, with room for other work, and none when idle', async () => {
     const { clock, reports, requests } = startReports();
+    reports.add(FAILED);
+    await clock.advance(0);
     for (let partition = 0; partition < 4_096; partition += 1) reports.add({ ...FAILED, partition });
     for (let index = 0; index < 1_000; index += 1) reports.add({ kind: 'lock-stalled', name: `m/${index}`, token: 1 });
     await clock.advance(10 * REPORT_INTERVAL_MS);
@@ -78,10 +81,13 @@ describe('WorkReports', () => {
     const { clock, closing, cluster, reports, requests } = startReports();
     cluster.isQuorate = false;
     reports.add(FAILED);
+    await clock.advance(0);
     expect(requests).toEqual([]);
     cluster.isQuorate = true;
-    for (const count of [1, 2]) reports.add({ ...FAILED, count });
-    await clock.advance(1);
+    for (const count of [1, 2]) {
+      reports.add({ ...FAILED, count });
+      await clock.advance(1);
+    }
     closing.abort();
     await clock.advance(60_000);
     expect(requests).toMatchObject([[{ count: 1 }]]);

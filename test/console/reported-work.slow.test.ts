@@ -1,0 +1,162 @@
+/** The failures and stalls that clients report, as `quoratectl`, the console and the metrics show them. */
+import { describe, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
+import { campaign } from '../../client/integrations/nestjs/campaign.js';
+import { silentLogger } from '../../client/lib/logger.js';
+import { REPORT_SERVICE } from '../../client/wire/report-wire.js';
+import { aborted } from '../client/fixture.js';
+import { requirePeer } from '../harness/etcd.js';
+import { failWith } from './incidents.js';
+import { hang, inBackground, startTimedMember } from './timed-member.js';
+
+const fail = failWith('disk full');
+
+describe.runIf(requirePeer('quorate'))('an election whose terms end with an error', () => {
+  it('is shown during its backoff without a write, until a term lasts', async () => {
+    const { client, clock, findings, ctl, json, screen, metrics } = await startTimedMember();
+    const app = await client('app');
+    const revision = async () => (await app.kv.list({ prefix: '' })).revision;
+    const revisionBefore = await revision();
+    let isBroken = true;
+    inBackground(
+      app.election('indexer').lead(({ signal }) => (isBroken ? fail() : aborted(signal)), { restart: true }),
+    );
+    await clock.advance(2_900);
+    expect((await ctl('elections', 'ls')).output).not.toContain('indexer');
+    await clock.advance(17_100);
+    const name = 'shop/election/indexer';
+    const text = 'the last 5 terms ended with an error, most recently on app: disk full';
+    expect(await findings()).toMatchObject([
+      { code: 'election-failing', what: expect.stringContaining(text), subjects: [{ kind: 'lock', name }] },
+    ]);
+    expect(await json('elections', 'ls')).toMatchObject([{ name, granted: [], failing: { terms: 5, client: 'app' } }]);
+    expect(await json('elections', 'ls', '--namespace=shop/')).toMatchObject([{ name: 'indexer' }]);
+    expect(await json('elections', 'ls', '--namespace=other/')).toEqual([]);
+    expect(await json('elections', 'ls', 'other')).toEqual([]);
+    for (const command of [['ls'], ['show', name]]) expect((await ctl('elections', ...command)).output).toContain(text);
+    for (const shown of [screen('overview'), screen('locks'), screen('lock', { name })])
+      expect(JSON.stringify(await shown)).toContain(text);
+    expect(await metrics()).toContain('quorate_work_stuck{problem="election-failing"} 1\n');
+    expect(await revision()).toBe(revisionBefore);
+    isBroken = false;
+    await clock.advance(25_000);
+    expect(await findings()).toEqual([]);
+    await app.close();
+    await clock.advance(5_000);
+    expect(await findings()).toEqual([]);
+  });
+
+  it('is reported for processes that exit after one term each, until a term of another one returns', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const leadOnce = async (body: () => void): Promise<void> => {
+      const app = await client('app');
+      await app
+        .election('indexer')
+        .lead(body)
+        .catch(() => undefined);
+      await app.close();
+    };
+    for (const body of [fail, fail, () => undefined, fail, fail]) await leadOnce(body);
+    expect(await findings()).toEqual([]);
+    await leadOnce(fail);
+    await clock.advance(60_000);
+    expect(await findings()).toMatchObject([{ code: 'election-failing' }]);
+    await leadOnce(() => undefined);
+    expect(await findings()).toEqual([]);
+  });
+
+  it('is reported by a client that closes right after its third term', async () => {
+    const { client, findings } = await startTimedMember();
+    const app = await client('app');
+    for (let term = 0; term < 3; term += 1)
+      await expect(app.election('indexer').lead(fail)).rejects.toThrow('disk full');
+    await app.close();
+    expect(await findings()).toMatchObject([{ code: 'election-failing' }]);
+  });
+
+  it('is reported for @LeaderOnly, which catches the error of its method', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const job = { decorator: '@LeaderOnly', name: 'indexer', method: 'Jobs.index', options: {}, call: fail } as const;
+    inBackground(campaign(await client('app'), job, silentLogger, new AbortController().signal));
+    await clock.advance(20_000);
+    expect(await findings()).toMatchObject([{ code: 'election-failing', what: expect.stringContaining('5 terms') }]);
+  });
+
+  it('stays reported while each term fails after 40 s', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const lead = () => new Promise<void>((resolve) => clock.setTimer(resolve, 40_000)).then(fail);
+    inBackground((await client('app')).election('indexer').lead(lead, { restart: true }));
+    await clock.advance(125_000);
+    for (let step = 0; step < 3; step += 1) {
+      expect(await findings()).toMatchObject([{ code: 'election-failing' }]);
+      await clock.advance(17_000);
+    }
+  });
+});
+
+describe.runIf(requirePeer('quorate'))('reported work', () => {
+  it('counts the failing partitions of a set, until they run again', async () => {
+    const { client, clock, findings, metrics } = await startTimedMember();
+    let isBroken = true;
+    const partitions = (await client('app')).partitions('mail', { count: 4 });
+    inBackground(partitions.run(({ index, signal }) => (isBroken && index > 1 ? fail() : aborted(signal))));
+    await clock.advance(30_000);
+    const what = expect.stringMatching(
+      /2 partitions of shop\/partitions\/mail .* on app for partition [23]: disk full/,
+    );
+    expect(await findings()).toMatchObject([{ code: 'partitions-failing', what }]);
+    expect(await metrics()).toContain('quorate_work_stuck_items{problem="partitions-failing"} 2\n');
+    isBroken = false;
+    await clock.advance(15_000);
+    expect(await findings()).toEqual([]);
+  });
+
+  it('includes calls that time out in the local queue of a mutex', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const mutex = (await client('app')).mutex('checkout', { queue: true });
+    inBackground(mutex.run(hang));
+    for (let step = 0; step < 14; step += 1) {
+      inBackground(mutex.run(() => undefined, { timeout: 3_000 }));
+      await clock.advance(5_000);
+    }
+    expect(await findings()).toMatchObject([{ code: 'lock-blocked', what: expect.stringMatching(/^14 requests/) }]);
+  });
+
+  it('names a stalled lock and its client only to its readers, and accepts reports only from its writers', async () => {
+    const { url, client, clock, enableAuth, toolsOf } = await startTimedMember();
+    inBackground((await client('app')).mutex('export').run(hang, { progressTimeout: 5_000 }));
+    await clock.advance(6_000);
+    await enableAuth({ reader: ['read', 'shop/'], outsider: ['readwrite', 'own/'] });
+    const fields = { kind: 'lock-stalled', partition: 0, token: 1, count: 0, durationMs: 0, error: '' } as const;
+    for (const username of ['reader', 'outsider']) {
+      await using user = await connect(url, { auth: { user: username, password: 'secret' } });
+      const names = ['shop/mutex/a', 'own/mutex/a'].map((name) => Buffer.from(name));
+      await user.admin.rpc.write(
+        REPORT_SERVICE,
+        'report',
+        names.map((name) => ({ ...fields, name, client: username })),
+      );
+    }
+    const seenBy = async (user: string) => {
+      const { findings, json, screen } = await toolsOf(user);
+      const events: { kind: string; lock?: string; client?: string }[] = await json('events');
+      return {
+        findings: (await findings()).map(({ code, subjects }) => `${code} ${subjects?.[0]?.name}`),
+        events: events
+          .filter(({ kind, lock }) => kind === 'grant-stalled' && lock)
+          .map((one) => `${one.lock} ${one.client}`),
+        isInOverview: JSON.stringify(await screen('overview')).includes('export'),
+      };
+    };
+    expect(await seenBy('reader')).toEqual({
+      findings: ['work-stalled shop/mutex/export'],
+      events: ['shop/mutex/export app'],
+      isInOverview: true,
+    });
+    expect(await seenBy('outsider')).toEqual({
+      findings: ['work-stalled own/mutex/a'],
+      events: ['own/mutex/a outsider'],
+      isInOverview: false,
+    });
+  });
+});
