@@ -6,6 +6,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CallerEvent } from '../../client/calls/caller.js';
 import type { LeaseEvent } from '../../client/api/lease-event.js';
 import {
+  type CallbackEvent,
+  type CallbackTrace,
   type Client,
   cmp,
   connect,
@@ -16,6 +18,7 @@ import {
   type RequestTrace,
   type ConnectionTrace,
   type WatchTrace,
+  type WorkerEvent,
   type WorkTrace,
 } from '../../client/index.js';
 import { type RunningServer, startServer } from '../../server/index.js';
@@ -220,6 +223,8 @@ const grant: Fields<GrantTrace> = {
   token: true,
   error: true,
 };
+const callbackEvent: Fields<CallbackEvent> = { kind: true, callback: true, wrappers: true, error: true, option: true };
+const callback: Fields<CallbackTrace> = { target: true, name: true, attempt: true, partition: true };
 const watch: Fields<WatchTrace> = { kind: true, watch: true, revision: true };
 const history: Fields<HistoryChange> = { kind: true, revision: true, seenRevision: true };
 
@@ -237,6 +242,8 @@ it('the tracing guide lists every field of every diagnostics channel', async () 
     'quorate:connection': fieldsOf({ kind: 'dial', address: '', reason: 'outage' } satisfies ConnectionTrace),
     'quorate:drop': [],
     'quorate:grant': fieldsOf(grant),
+    'quorate:callback': fieldsOf({ ...callbackEvent, ...callback }),
+    'quorate:worker': fieldsOf({ wrappers: [] } satisfies WorkerEvent),
     'quorate:lease': fieldsOf(lease),
     'quorate:watch': fieldsOf(watch),
     'quorate:history': fieldsOf(history),
