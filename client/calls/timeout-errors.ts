@@ -5,12 +5,14 @@
  * for one more promise.
  */
 import { secondsHint } from '../core/durations.js';
+import { withoutOrigin } from '../core/error-origin.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from './call-options.js';
 
 export interface FailureSource {
   /** Returns the client's last connection or login failure, or undefined if the client has recovered from it. */
   readonly lastFailure?: () => string | undefined;
+  readonly state?: () => string;
 }
 
 interface ClassOf<Api> {
@@ -48,7 +50,10 @@ export function describeWaits<Api extends object>(
       const { timeout, signal } = (args[position] ?? {}) as CallOptions;
       return method.apply(this, args).catch((error: unknown) => {
         if (error === signal?.reason || !isOwnTimeout(error)) throw error;
-        throw describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this), depsOf(this));
+        const deps = depsOf(this);
+        const named = describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this), deps) as QuorateError;
+        // The timeout of a connected client is a failure of the work, even after a pause or an outage.
+        throw deps.state?.() === 'connected' ? withoutOrigin(named) : named;
       });
     }
     Reflect.set(prototype, name, Object.defineProperty(described, 'name', { value: name }));

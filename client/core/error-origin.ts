@@ -27,6 +27,12 @@ export function withOrigin<Thrown>(error: Thrown, origin: Origin | undefined): T
   return error;
 }
 
+/** Records that `error` is due to neither a loss nor an outage. Returns `error`. */
+export function withoutOrigin<Thrown extends object>(error: Thrown): Thrown {
+  origins.delete(error);
+  return error;
+}
+
 /** Returns the origin of the first of `owners` that is no longer held. */
 export function originOfLoss(owners: readonly { assertHeld(): void }[]): Origin | undefined {
   try {

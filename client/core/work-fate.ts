@@ -9,8 +9,9 @@ export type WorkKind = 'job' | 'batch' | 'partition' | 'cronRun' | 'once' | 'ter
  * - `stop`: the error is the reason of a stop. `afterStop`: it is another error, and follows a stop.
  * - `outage`: the error shows that the callback's client could not reach the cluster.
  * - `reportedLoss`: the callback has lost a lock that it acquired itself, or a fence has rejected it during an outage.
+ * - `stealLoss`: it replaces `reportedLoss` if the callback acquired that lock with `steal`.
  */
-export type Cause = 'loss' | 'stop' | 'afterStop' | 'outage' | 'reportedLoss';
+export type Cause = 'loss' | 'stop' | 'afterStop' | 'outage' | 'reportedLoss' | 'stealLoss';
 
 /**
  * - `interrupted`: the work is unfinished, and may run again without using an attempt.
@@ -23,17 +24,18 @@ const EXCUSES_MAX = 10;
 
 /** A cause that a row lacks is a failure. */
 const FATES: { readonly [Kind in WorkKind]: { readonly [Key in Cause]?: ErrorFate } } = {
-  // The cluster refuses to record the failure of a lost job.
+  // The cluster refuses to record the failure of a lost job. After a `stealLoss`, another run would steal the lock back
+  // from the job that has superseded this one.
   job: { stop: 'interrupted', afterStop: 'excused', outage: 'excused', reportedLoss: 'excused' },
-  batch: { loss: 'interrupted', outage: 'excused', reportedLoss: 'excused' },
+  batch: { loss: 'interrupted', outage: 'excused', reportedLoss: 'excused', stealLoss: 'excused' },
   // A failed partition starts again too, with a warning.
   partition: { afterStop: 'interrupted' },
   // A scheduled time starts at most `1 + retries` runs.
   cronRun: {},
   // The caller receives every error.
   once: {},
-  term: { loss: 'interrupted', reportedLoss: 'excused' },
-  graceTerm: { loss: 'interrupted', reportedLoss: 'excused', outage: 'interrupted' },
+  term: { loss: 'interrupted', reportedLoss: 'excused', stealLoss: 'excused' },
+  graceTerm: { loss: 'interrupted', reportedLoss: 'excused', stealLoss: 'excused', outage: 'interrupted' },
 };
 
 /** Returns the mildest fate that any of `causes` has. `excuses` counts the earlier `excused` errors of the same work. */

@@ -174,6 +174,9 @@ export class Claim {
 const OTHERS_AFTER_MS = 300;
 const OTHERS_WITHIN_MS = 500;
 
+/** How long an instance whose last run has stalled lets the others go first. It exceeds every `claimDelayMs`. */
+export const AFTER_STALL_MS: number = 2 * (OTHERS_AFTER_MS + OTHERS_WITHIN_MS);
+
 /**
  * Returns the random delay before an instance tries to claim a scheduled run. The instance that did the previous run
  * skips the delay and normally wins, so hundreds of instances need not compete each time. If that instance is gone, the

@@ -22,7 +22,7 @@ import type { CronRun } from './run.js';
 import type { LocalOptions, Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
-import { type ClaimArgs, claimDelayMs } from './claim.js';
+import { AFTER_STALL_MS, type ClaimArgs, claimDelayMs } from './claim.js';
 import { stopReason } from '../runtime/stopping.js';
 
 /** The hooks that `node-cron` calls before and after each run. */
@@ -87,6 +87,8 @@ export class ClusterCron implements AsyncDisposable {
   #decided: Promise<void> = Promise.resolve();
   /** True if this instance won the latest run that it tried to claim. It then skips the random delay before a claim. */
   #isFirst = false;
+  /** Whether this instance's last run has exceeded its `progressTimeout`. The other instances then go first. */
+  #hasStalled = false;
 
   /** @internal Use `clusterCron`. */
   constructor(deps: CronDeps, name: string, policy: ClusterPolicy, onClosed: () => void) {
@@ -197,8 +199,8 @@ export class ClusterCron implements AsyncDisposable {
     const { txn, clock, random } = this.#deps;
     // Let the previous claim finish. If canceled, it could still succeed, and no instance would start that run.
     await orAborted(this.#decided, signal);
-    if (this.#isFirst) return UNCLAIMED;
-    await pause(clock, claimDelayMs(random), signal);
+    if (this.#isFirst && !this.#hasStalled) return UNCLAIMED;
+    await pause(clock, this.#hasStalled ? AFTER_STALL_MS : claimDelayMs(random), signal);
     const read = txn().then(get(this.#keys.spec), get(this.#keys.last), get(this.#keys.runAt(slot)));
     const { results } = await commitWithRetries(this.#deps, { signal }, read);
     const [spec, entry, record] = results;
@@ -235,7 +237,11 @@ export class ClusterCron implements AsyncDisposable {
         signal: this.#closing.signal,
         onDecided: (id) => {
           this.#isFirst = id !== undefined;
+          if (id !== undefined) this.#hasStalled = false;
           decided.resolve();
+        },
+        onTimeout: (_attempt, { option }) => {
+          this.#hasStalled = option === 'progressTimeout';
         },
         job: (started) => {
           resolve(true);

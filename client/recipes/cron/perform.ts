@@ -14,7 +14,7 @@ import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
 import { runWork, type Work } from '../runtime/runner.js';
 import type { Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
-import { startWatchdog } from '../runtime/watchdog.js';
+import { type Stall, startWatchdog } from '../runtime/watchdog.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { CronDeps } from './cron-deps.js';
@@ -40,7 +40,7 @@ export interface RunArgs extends ClaimArgs {
    */
   readonly onDecided: (claim: string | undefined) => void;
   /** Called when a stall has ended a run whose job may still be running. */
-  readonly onTimeout?: (attempt: Attempt) => void;
+  readonly onTimeout?: (attempt: Attempt, stall: Stall) => void;
   /** Stops the running job. No further run starts: the claimed runs are returned, for another instance. */
   readonly signal: AbortSignal;
 }
@@ -203,11 +203,11 @@ async function runJob(
     // The limits also apply after a loss, because this instance's retry waits for the job.
     isWatched: () => !(deps.tasks.stopSignal.aborted && grant.signal.aborted),
     identify: () => ({ kind: 'lock-stalled', name: grant.firstName, token: grant.token }),
-    onStall: ({ detail }) => {
+    onStall: (stall) => {
       // This wins the race with a job that returns because of its signal.
       timedOut.resolve();
-      grant.forfeit(detail);
-      onTimeout?.(attempt);
+      grant.forfeit(stall.detail);
+      onTimeout?.(attempt, stall);
       Promise.resolve(work).catch((error: unknown) =>
         logLateError(deps.logger, `an ended run of ${ownerOf(name)}`, error),
       );

@@ -13,7 +13,7 @@ import { RangeMirror } from '../runtime/range-mirror.js';
 import { ALARM_PAUSE_MS, isAlarm } from '../runtime/worker.js';
 import { type Attempt, readScheduleState, type CurrentSpec, type Retry } from './schedule-state.js';
 import { Calendar } from './calendar.js';
-import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
+import { AFTER_STALL_MS, Claim, claimDelayMs, type ClaimArgs } from './claim.js';
 import type { CronDeps } from './cron-deps.js';
 import { ruleSlots } from './crontab.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -74,6 +74,8 @@ export class Schedule implements AsyncDisposable {
   readonly #work: Promise<unknown>;
   readonly #registration = createDeferred<void>();
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
+  /** Whether this instance's last run has exceeded its `progressTimeout`. The other instances then go first. */
+  #hasStalled = false;
   #isRegistered = false;
   /** The ID of this instance's last claim. While the `last` key holds it, this instance claims the next run at once. */
   #claim: string;
@@ -202,7 +204,8 @@ export class Schedule implements AsyncDisposable {
     const step = nextStep({ calendar, decided: last.slot, retries, isCatchingUp, spec, now });
     if (step.kind === 'wait') return step.until - now;
     if (step.attempts.some(({ slot }) => this.#isWorkingOn(slot))) return OWN_ATTEMPT_MS;
-    const delayMs = last.claim === this.#claim ? 0 : this.#claimDelayMs(step.attempts);
+    const goesFirst = last.claim === this.#claim && !this.#hasStalled;
+    const delayMs = goesFirst ? 0 : this.#claimDelayMs(step.attempts);
     if (delayMs > 0) return delayMs;
     await this.#take(step, { spec, calendar, last: last.text, decided: last.slot });
     return OWN_EVENT_MS;
@@ -232,7 +235,7 @@ export class Schedule implements AsyncDisposable {
     const { clock, random } = this.#args.deps;
     const what = JSON.stringify(attempts);
     if (this.#claimDelay.what !== what) {
-      this.#claimDelay = { what, at: clock.now() + claimDelayMs(random) };
+      this.#claimDelay = { what, at: clock.now() + (this.#hasStalled ? AFTER_STALL_MS : claimDelayMs(random)) };
     }
     return this.#claimDelay.at - clock.now();
   }
@@ -268,6 +271,7 @@ export class Schedule implements AsyncDisposable {
         isDecided = true;
         isOwned ||= id !== undefined;
         this.#claim = id ?? this.#claim;
+        if (id !== undefined) this.#hasStalled = false;
         resolve();
       };
       const onFailed = (error: unknown): void => {
@@ -288,7 +292,10 @@ export class Schedule implements AsyncDisposable {
             local,
             signal,
             onDecided,
-            onTimeout: (one) => void this.#args.executing.delete(this.#keys.runAt(one.slot)),
+            onTimeout: (one, { option }) => {
+              this.#args.executing.delete(this.#keys.runAt(one.slot));
+              this.#hasStalled = option === 'progressTimeout';
+            },
           }),
         )
         .catch(onFailed)

@@ -24,7 +24,7 @@ import { earlyLimits, inheritExpected, stableAfterMs, type Workers } from './exp
 import { freePartitions, planFor } from './partition-plan.js';
 import { type Partition, type PartitionCall, runPartition } from './partition-run.js';
 import { isReserving, WorkerHistory } from './worker-history.js';
-import { STALL_CHECK_MS, WorkerStalls } from './worker-stalls.js';
+import { STALL_CHECK_MS, WorkerStalls, YIELD_MS } from './worker-stalls.js';
 import {
   BATCH_OPS,
   checkName,
@@ -113,7 +113,7 @@ export class Partitions {
     const settings = { ...this.#settings, stopTimeout: options.stopTimeout ?? this.#settings.stopTimeout };
     const history = new WorkerHistory();
     const progressTimeout = options.progressTimeout ?? Infinity;
-    const stalls = new WorkerStalls(this.#deps, label, progressTimeout);
+    const stalls = new WorkerStalls(this.#deps, label);
     const call = { label, setName: settings.name, body, progressTimeout, stalls };
     await runWorker(this.#deps, { ...spec, takesOverKeys: true }, (worker) =>
       new PartitionWorker(worker, settings, call, history).run().finally(() => history.addLostLease(worker.lease)),
@@ -135,6 +135,8 @@ class PartitionWorker {
   /** Whether the worker has ever had its share. Until then it ignores `rebalanceDelay`, to replace one that has left. */
   #isSettled = false;
   #unbalancedAt: number | undefined;
+  /** Since when this worker, while stalled, has seen free partitions that it could run. */
+  #freeSince: number | undefined;
   /** The lease IDs of the running workers, and the time of the last join or leave. */
   #membership = { ids: '', changedAt: 0 };
   /** A TTL after this worker has joined. It then stops waiting for other workers to return from an outage. */
@@ -242,12 +244,8 @@ class PartitionWorker {
     const { count, rebalanceDelay } = this.#settings;
     const stalled = [...workers.keys()].filter((id) => workers.get(id)?.stalled === true);
     const ids = [...workers.keys()].filter((id) => !stalled.includes(id));
-    if (stalled.includes(lease.id)) {
-      // Without a healthy worker, the stalled workers compete for the free partitions.
-      const indexes = ids.length === 0 ? this.#call.stalls.runnable(freePartitions(owners, count)) : [];
-      this.#unbalancedAt = undefined;
-      return indexes.length > 0 ? this.#claim(copy, indexes.slice(0, BATCH_OPS)) : STALL_CHECK_MS;
-    }
+    if (stalled.includes(lease.id)) return this.#yield(copy, workers.size, owners, ids.length > 0);
+    this.#freeSince = undefined;
     const owned = [...this.#owned.values()];
     const { share, claims } = planFor(lease.id, ids, owners, count, undefined, stalled);
     if (owned.length === share) {
@@ -261,9 +259,31 @@ class PartitionWorker {
     }
     const waitMs = this.#unbalancedAt + rebalanceDelay - deps.clock.now();
     if (this.#isSettled && waitMs > 0) return waitMs;
-    for (const surplus of owned.filter(({ partition }) => !partition.signal.aborted).slice(share))
-      void this.#handOver(surplus).then(() => copy.changes.notify());
+    this.#handOverSurplus(copy, share);
     return claims.length > 0 ? this.#claim(copy, claims.slice(0, BATCH_OPS)) : undefined;
+  }
+
+  /**
+   * The step of a stalled worker. It claims only the partitions that stay free, because all workers have stalled, or because
+   * workers of older releases still count it in their shares.
+   */
+  #yield(copy: FollowedRange, workerCount: number, owners: Owners, hasHealthy: boolean): Promise<undefined> | number {
+    const { count, rebalanceDelay } = this.#settings;
+    const now = this.#worker.deps.clock.now();
+    const indexes = this.#call.stalls.runnable(freePartitions(owners, count));
+    this.#unbalancedAt = undefined;
+    this.#freeSince = indexes.length === 0 ? undefined : (this.#freeSince ?? now);
+    if (this.#freeSince === undefined) {
+      if (hasHealthy) this.#handOverSurplus(copy, Math.ceil(count / workerCount));
+      return STALL_CHECK_MS;
+    }
+    const mayClaim = !hasHealthy || now - this.#freeSince >= YIELD_MS + rebalanceDelay;
+    return mayClaim ? this.#claim(copy, indexes.slice(0, BATCH_OPS)) : STALL_CHECK_MS;
+  }
+
+  #handOverSurplus(copy: FollowedRange, share: number): void {
+    const running = [...this.#owned.values()].filter(({ partition }) => !partition.signal.aborted);
+    for (const surplus of running.slice(share)) void this.#handOver(surplus).then(() => copy.changes.notify());
   }
 
   /** Returns the workers that use this worker's `count`. */

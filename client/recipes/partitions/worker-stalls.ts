@@ -1,29 +1,30 @@
 /**
- * Decides whether a partition worker counts as stalled. Such a worker keeps its other partitions, but gets no further
- * ones while a healthy worker runs. That makes a stalled partition move instead of returning to the same worker.
+ * Decides whether a partition worker counts as stalled. Such a worker keeps its other partitions, but leaves the free
+ * ones to healthy workers. That makes a stalled partition move instead of returning to the same worker.
  */
 import type { RunnerDeps } from '../runtime/runner.js';
 
 /** How often a stalled worker checks whether it has recovered. */
 export const STALL_CHECK_MS = 1_000;
+/** How long a stalled worker leaves a free partition to the healthy workers, in addition to `rebalanceDelay`. */
+export const YIELD_MS = 5_000;
 /**
  * A callback that obeys its signal ends at once, although its process may still be broken. The worker therefore counts as
- * stalled for this many times its `progressTimeout`, and for at least PROBATION_MS_MIN.
+ * stalled for a probation, which doubles if the worker stalls again afterward.
  */
-const PROBATION_TIMEOUTS = 10;
-const PROBATION_MS_MIN = 60_000;
+const PROBATION_MS_MIN = 30_000;
+const PROBATION_MS_MAX = 1_800_000;
 
 export class WorkerStalls {
   readonly #deps: RunnerDeps;
   /** Describes the partition set. */
   readonly #set: string;
-  readonly #probationMs: number;
+  #probationMs = PROBATION_MS_MIN;
   #probationEndsAt = -Infinity;
 
-  constructor(deps: RunnerDeps, set: string, progressTimeout: number) {
+  constructor(deps: RunnerDeps, set: string) {
     this.#deps = deps;
     this.#set = set;
-    this.#probationMs = Math.max(PROBATION_MS_MIN, PROBATION_TIMEOUTS * progressTimeout);
   }
 
   get isStalled(): boolean {
@@ -34,6 +35,9 @@ export class WorkerStalls {
   /** Records that the callback of `partition` has stalled. Call `onEnded` when the callback has ended. */
   onStall(partition: { readonly index: number }, work: string): void {
     const { clock, tasks } = this.#deps;
+    const healthyMs = clock.now() - this.#probationEndsAt;
+    if (healthyMs > PROBATION_MS_MAX) this.#probationMs = PROBATION_MS_MIN;
+    else if (healthyMs > 0) this.#probationMs = Math.min(2 * this.#probationMs, PROBATION_MS_MAX);
     this.#probationEndsAt = clock.now() + this.#probationMs;
     tasks.abandoned.add(this.#deps, partition, { work, blocks: this.#set, index: partition.index });
   }

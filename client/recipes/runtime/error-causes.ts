@@ -28,8 +28,7 @@ export function carriedCauses(error: unknown, state: ClientState, lease: Lease, 
     aroseInside(one, 'loss') || (!isConnected && (isQuorateError(one, 'FENCED') || isStaleClaim(one)));
   const causes: Cause[] = [];
   if (chain.some(isOutage)) causes.push('outage');
-  // Another run would steal the lock back from the work that has superseded this one.
-  const isSuperseded = chain.some((one) => aroseInside(one, 'stealLoss'));
-  if (chain.some(isLoss) && !isSuperseded) causes.push('reportedLoss');
+  if (chain.some((one) => aroseInside(one, 'stealLoss'))) causes.push('stealLoss');
+  else if (chain.some(isLoss)) causes.push('reportedLoss');
   return causes;
 }

@@ -4,6 +4,7 @@ import { onProgress } from '../../api/progress.js';
 import type { Timer } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { traceStall } from './callback-trace.js';
+import { Deadline } from './deadline.js';
 import type { RunnerDeps } from './runner.js';
 import type { Task } from './running-tasks.js';
 import type { Outcome } from './work-reports.js';
@@ -88,66 +89,4 @@ export function stopWatching(logger: Logger, handle: object, work: string): void
   watchdog.cancel();
   const message = `${work} reports progress after it has returned. progressTimeout applies only until then, so await the work`;
   onProgress(handle, () => warnOnce(logger, 'progress after return', message));
-}
-
-/**
- * A time limit for work under a lease. With `outageGrace`, work waits out an outage that would otherwise interrupt it, so
- * the time without renewals does not count. Each outage adds at most one TTL and one grace period.
- */
-class Deadline implements Timer {
-  readonly #deps: RunnerDeps;
-  readonly #lease: Lease;
-  readonly #limitMs: number;
-  readonly #onExpired: () => void;
-  #timer: Timer;
-  #dueAt = 0;
-  #lapsesAtStart = 0;
-  /** The part of the lease's time without renewals that has been added to the limit, or has preceded its start. */
-  #countedGapMs = 0;
-
-  constructor(deps: RunnerDeps, lease: Lease, limitMs: number, onExpired: () => void) {
-    this.#deps = deps;
-    this.#lease = lease;
-    this.#limitMs = limitMs;
-    this.#onExpired = onExpired;
-    this.restart();
-    this.#timer = this.#checkAfter(limitMs);
-  }
-
-  /** Starts the time again. It sets no timer, because a callback may report progress in a tight loop. */
-  restart(): void {
-    this.#dueAt = this.#deps.clock.now() + this.#limitMs;
-    this.#lapsesAtStart = this.#lease.lapses;
-    this.#countedGapMs = this.#lease.stalls.totalMs;
-  }
-
-  cancel(): void {
-    this.#timer.cancel();
-  }
-
-  #checkAfter(ms: number): Timer {
-    // A hung callback can outlast `client.close`, and its timer must not keep the process alive.
-    return this.#deps.clock.setTimer(() => this.#check(), ms, { unref: true });
-  }
-
-  #check(): void {
-    const remainingMs = this.#dueAt - this.#deps.clock.now();
-    const waitMs = remainingMs > 0 ? remainingMs : this.#takeExtensionMs();
-    if (waitMs > 0) this.#timer = this.#checkAfter(waitMs);
-    else this.#onExpired();
-  }
-
-  /** Returns the time that an outage adds to the limit now, or 0. */
-  #takeExtensionMs(): number {
-    const { clock, state } = this.#deps;
-    const lease = this.#lease;
-    if (lease.outage === undefined) return 0;
-    const outages = 1 + lease.lapses - this.#lapsesAtStart;
-    const mayExtend = lease.isInGrace || clock.now() < this.#dueAt + outages * lease.outage.waitMs;
-    if (!mayExtend) return 0;
-    const gapMs = lease.stalls.totalMs - this.#countedGapMs;
-    this.#countedGapMs += gapMs;
-    const isInOutage = lease.isInGrace || state() !== 'connected';
-    return Math.min(Math.max(gapMs, isInOutage ? lease.ttlMs / 2 : 0), this.#limitMs);
-  }
 }

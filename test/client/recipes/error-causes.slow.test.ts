@@ -69,7 +69,7 @@ const NESTED: Record<string, (client: Client) => Promise<unknown>> = {
   },
 };
 
-describe.each(Object.entries(RECIPES))('a %s', (_kind, recipe: Recipe) => {
+describe.each(Object.entries(RECIPES))('a %s', (kind, recipe: Recipe) => {
   describe.each(['outage', 'steal'] as const)('whose nested lock is lost in the %s', (fault) => {
     it.each(Object.entries(NESTED))('runs again if it %s', async (_how, nested) => {
       const { client, run, faults } = await setUp(recipe, { ttl: 60_000 });
@@ -87,10 +87,20 @@ describe.each(Object.entries(RECIPES))('a %s', (_kind, recipe: Recipe) => {
     expect(await run(body, async () => undefined)).toEqual(REPEATED);
   });
 
-  it('fails with the loss of a lock that it has stolen, which another run would steal back', async () => {
+  it('fails with the loss of a lock that it has stolen only if it is a job', async () => {
     const { client, run, faults } = await setUp(recipe, {});
     const body = () => client.locks.request('inner', { steal: true }, ({ signal }) => aborted(signal));
-    expect(await run(body, faults.steal)).toEqual(FAILED);
+    expect(await run(body, faults.steal)).toEqual(kind === 'job' ? FAILED : REPEATED);
+  });
+
+  it('fails with a timeout that passes in a pause of its process', async () => {
+    const { cluster, client, run } = await setUp(recipe, {});
+    const pause = async (): Promise<void> => {
+      cluster.pause(client);
+      await cluster.advance(5_500);
+      cluster.resume(client);
+    };
+    expect(await run(() => client.barrier('b').enter({ count: 2, timeout: 3_000 }), pause)).toEqual(FAILED);
   });
 
   it('fails with a timeout that passes after its client has reconnected', async () => {

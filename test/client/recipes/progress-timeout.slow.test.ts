@@ -61,7 +61,7 @@ async function setUp() {
   return { cluster, a, b, sleep, logged, start, startFirst, work, countAbandoned };
 }
 
-describe.each(Object.entries(RECIPES))('progressTimeout of %s', (name, recipe: Recipe) => {
+describe.each(Object.entries(RECIPES))('progressTimeout of %s', (_name, recipe: Recipe) => {
   it('aborts both signals of a hung callback, and fences its writes', async () => {
     const { cluster, a, startFirst } = await setUp();
     const { handle } = await startFirst(recipe, never);
@@ -83,9 +83,7 @@ describe.each(Object.entries(RECIPES))('progressTimeout of %s', (name, recipe: R
     let wasAborted: boolean | undefined;
     start(recipe, b, (own) => ((wasAborted ??= handle.signal.aborted), work(own)));
     await cluster.advance(25_000);
-    // Either instance of a schedule can run the retry.
-    if (name === 'cron') expect(await b.schedules.history('w')).toMatchObject([{ attempt: 2 }]);
-    else expect(wasAborted).toBe(true);
+    expect(wasAborted).toBe(true);
   });
 
   it('does not interrupt a callback that reports progress', async () => {
@@ -187,11 +185,16 @@ describe('a stall is a failure of the work', () => {
 });
 
 describe('stalled partitions', () => {
-  async function startWorkers(names: readonly string[], stalls: (name: string, index: number) => boolean, more = {}) {
-    const { cluster, work } = await setUp();
+  async function startWorkers(
+    names: readonly string[],
+    stalls: (name: string, index: number) => boolean,
+    more = {},
+    stall: Body = never,
+  ) {
+    const { cluster, b, work } = await setUp();
     const owners = Array<string>(6).fill('-');
-    const behavior = { stall: never as Body };
-    for (const name of names) {
+    const behavior = { stall };
+    const join = async (name: string) => {
       const client = await cluster.connect(`worker-${name}`);
       const body: Body = async (partition) => {
         owners[partition.index] = name;
@@ -201,9 +204,10 @@ describe('stalled partitions', () => {
           : Promise.race([work(partition), aborted(partition.signal)]));
       };
       void client.partitions('w', { count: 6, ...more }).run(body, LIMIT);
-    }
+    };
+    for (const name of names) await join(name);
     await cluster.advance(2_000);
-    return { cluster, behavior, layout: () => owners.join('') };
+    return { cluster, b, behavior, join, layout: () => owners.join('') };
   }
 
   it.each([{}, { rebalanceDelay: 100 }])('moves only the stalled partition, with %o', async (options) => {
@@ -239,10 +243,61 @@ describe('stalled partitions', () => {
     await cluster.advance(25_000);
     isBroken = false;
     expect([...owned(), a.stats().abandonedCallbacks]).toEqual([0, 2, 0]);
-    await cluster.advance(190_000);
+    await cluster.advance(20_000);
     expect(owned()).toEqual([0, 2]);
     await cluster.advance(10_000);
     expect(owned()).toEqual([1, 1]);
+  });
+
+  it('doubles the probation of a worker that stays broken', async () => {
+    const starts: number[] = [];
+    const { cluster, behavior } = await startWorkers(
+      ['x', 'y'],
+      (name) => name === 'x',
+      {},
+      ({ signal }) => aborted(signal),
+    );
+    behavior.stall = ({ signal }) => (starts.push(cluster.now), aborted(signal));
+    await cluster.advance(300_000);
+    expect([...new Set(starts.map((at) => Math.floor(at / 10_000) * 10))]).toEqual([50, 130, 270]);
+  });
+
+  it('balances again soon after all workers have stalled together', async () => {
+    let isDown = true;
+    const { cluster, layout } = await startWorkers(
+      ['x', 'y', 'z'],
+      () => isDown,
+      {},
+      ({ signal }) => aborted(signal),
+    );
+    await cluster.advance(30_000);
+    isDown = false;
+    await cluster.advance(45_000);
+    expect(layout().split('').toSorted().join('')).toBe('xxyyzz');
+  });
+
+  it('hands its surplus to workers that join, although its callback still hangs', async () => {
+    const { cluster, join, layout } = await startWorkers(['x'], (name, index) => name === 'x' && index === 0);
+    await cluster.advance(21_000);
+    await join('y');
+    await join('z');
+    await cluster.advance(3_000);
+    expect(layout().split('').toSorted().join('')).toBe('xxyyzz');
+  });
+
+  it('claims the partitions that a worker of an older release leaves to it', async () => {
+    const { cluster, b, layout } = await startWorkers(
+      ['x'],
+      (_name, index) => index === 0,
+      {},
+      ({ signal }) => aborted(signal),
+    );
+    const lease = await b.lease.grant({ ttl: 10_000 });
+    await b.kv.put(`partitions/w/workers/${lease.id}`, JSON.stringify({ name: 'old', count: 6 }), { lease });
+    await cluster.advance(20_000);
+    expect(layout()[0]).toBe('-');
+    await cluster.advance(5_000);
+    expect(layout()).toBe('xxxxxx');
   });
 
   it('keeps a partition whose function has returned, and warns if it still reports progress', async () => {
@@ -268,6 +323,18 @@ describe('a callback that outlives a loss without progressTimeout', () => {
     await cluster.advance(120_000);
     expect(countAbandoned()).toBe(2);
   });
+});
+
+it('does not count an outage that is shorter than half the TTL, with outageGrace', async () => {
+  const { cluster, startFirst } = await setUp();
+  const { handle } = await startFirst(RECIPES.lead, never, { ...LIMIT, ttl: 120_000, outageGrace: 120_000 });
+  cluster.kill('m1');
+  await cluster.advance(12_000);
+  await cluster.recover();
+  await cluster.advance(15_000);
+  expect(handle.signal.aborted).toBe(false);
+  await cluster.advance(15_000);
+  expect(handle.signal.aborted).toBe(true);
 });
 
 it('ignores a callback that has released its lock itself', async () => {
