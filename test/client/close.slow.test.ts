@@ -131,7 +131,7 @@ const grant: Rows<Grant> = {
   whenHeld: nothing,
   finish: nothing,
   releaseThrough: null,
-  abortSignals: null,
+  abortAfterRelease: null,
   assertHeld: nothing,
   entry: nothing,
   release: async (client) => {

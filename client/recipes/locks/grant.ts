@@ -305,11 +305,9 @@ export class Grant implements AsyncDisposable {
     return transition(this.#fate, 'forfeit') !== undefined;
   }
 
-  /** @internal @hidden Aborts both signals. The lock stays held unless it is lost. */
-  abortSignals(reason: unknown): void {
-    this.#ended.abort(() => reason);
-    this.requestStop(reason);
-    this.#onLoss?.();
+  /** @internal @hidden Makes `signal` abort when the lock has ended, even by its release. */
+  abortAfterRelease(reason: QuorateError): void {
+    onAbort(this.#watching.signal, () => this.#ended.abort(() => reason));
   }
 
   /** @internal Whether the cluster reported the lock as gone, as after a steal, while its lease seemed alive. */
@@ -539,7 +537,7 @@ export class Grant implements AsyncDisposable {
       this.#forgetLease?.();
       this.#forgetHolding?.();
     }
-    if (this.#loss !== undefined) this.#reportLoss(this.#loss, isLost);
+    if (this.#loss !== undefined) this.#abortSignals(this.#loss, isLost);
     if (cleanup === 'gone') use.end(true);
     else if (cleanup === 'now') void releaseAbandoned(deps, attempt, use);
     else if (cleanup === 'afterDelay') void this.#releaseAfterDelay();
@@ -578,12 +576,15 @@ export class Grant implements AsyncDisposable {
     this.#onOver = undefined;
   }
 
-  #reportLoss(loss: QuorateError, isLogged: boolean): void {
+  #abortSignals(loss: QuorateError, isLogged: boolean): void {
     // To close the client or revoke the lease is a normal way to give up a lock that has no callback.
     const isIntended = this.#onLoss === undefined && this.#lease.wasEndedByClient;
     if (isLogged) this.#args.deps.logger[isIntended ? 'info' : 'warn'](`lost the lock ${this.label}: ${loss.detail}`);
     // With this outcome, `run` passes the reason on unchanged if its callback throws it.
-    this.abortSignals(withUnknownOutcome(loss));
+    const reason = withUnknownOutcome(loss);
+    this.#ended.abort(() => reason);
+    this.requestStop(reason);
+    this.#onLoss?.();
   }
 }
 

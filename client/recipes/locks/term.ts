@@ -34,15 +34,16 @@ export class Term {
     return this.#grant.token;
   }
   /**
-   * Aborts with GRANT_LOST when the leadership is lost. In `lead`, it also aborts when the client starts closing,
-   * although the client keeps the leadership until the callback returns or the timeout of `close` passes.
+   * Aborts with GRANT_LOST when the leadership is lost, or before `lead` resigns after an error to campaign again. In `lead`,
+   * it also aborts when the client starts closing, although the client keeps the leadership until the callback returns or
+   * the timeout of `close` passes.
    */
   get signal(): AbortSignal {
     return this.#ending?.signal ?? this.#grant.signal;
   }
   /**
-   * Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. Always set;
-   * optional here so that older fakes compile, and required in {@link FullTerm}.
+   * Aborts only when the leadership is lost, or has been resigned for a new campaign after an error. Pass it to calls that
+   * should finish while the client closes. Always set; optional here so that older fakes compile, and required in {@link FullTerm}.
    */
   declare readonly lostSignal?: AbortSignal;
   static {
@@ -123,14 +124,17 @@ export class Term {
     this.#ending?.abort(stillHeld('the client is closing'));
   }
   /**
-   * @internal @hidden Aborts all signals after an error of the callback, if its process stays a candidate. Work that the
+   * @internal @hidden Aborts the signals after an error of the callback, if its process stays a candidate. Work that the
    * callback has left running must stop before another process can lead.
    */
   abortAfterError(): void {
     // The reason of `stopSignal` is an AbortError, which background work takes for a normal stop.
     this.requestStop(undefined);
     const detail = 'the callback has failed, and the leader resigns';
-    this.#grant.abortSignals(new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' }));
+    const reason = new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
+    this.#ending?.abort(reason);
+    // A last write that uses `lostSignal` can still finish before the resignation.
+    this.#grant.abortAfterRelease(reason);
   }
   /** @internal */
   get isStopped(): boolean {
@@ -148,7 +152,7 @@ export class Term {
 
 /** The term that `lead` and `campaign` provide: a {@link Term} with the members that a fake of that type may omit. */
 export interface FullTerm extends Term {
-  /** Aborts only when the leadership is lost. Pass it to calls that should finish while the client closes. */
+  /** See {@link Term.lostSignal}. */
   readonly lostSignal: AbortSignal;
   /** @deprecated Use the function `whenHeld(term, options)`. */
   readonly whenHeld: (options?: CallOptions) => Promise<void>;

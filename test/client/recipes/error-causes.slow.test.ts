@@ -177,8 +177,27 @@ it.each([
   }, variant.options);
   leading.catch(() => undefined);
   await waitFor(cluster, () => signals !== undefined);
-  const seenBySuccessor = other.election('e').lead(() => signals?.map((signal) => signal.aborted));
-  expect(await cluster.advanceUntil(seenBySuccessor)).toEqual(Array(3).fill(variant.aborts));
+  const states = () => signals?.map((signal) => signal.aborted) ?? [];
+  const seenBySuccessor = await cluster.advanceUntil(other.election('e').lead(states));
+  expect(seenBySuccessor.slice(0, 2)).toEqual(Array(2).fill(variant.aborts));
+  expect(states()).toEqual(Array(3).fill(variant.aborts));
+});
+
+it('lets a failed term write a checkpoint with its lostSignal', async () => {
+  const { cluster, client } = await startWithClients();
+  let checkpoint: Promise<unknown> | undefined;
+  const leading = client.election('e').lead(
+    async (term) => {
+      if (checkpoint !== undefined) return;
+      term.stopSignal.addEventListener('abort', () => {
+        checkpoint = client.txn().require(term).then(put('k', 'v')).commit({ signal: term.lostSignal });
+      });
+      await throwOwn();
+    },
+    { restart: true },
+  );
+  await cluster.advanceUntil(leading);
+  expect(await checkpoint).toMatchObject({ ok: true });
 });
 
 it('records a cron run that returns in its outageGrace, although the grace period then ends', async () => {

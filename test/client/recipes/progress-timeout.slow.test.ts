@@ -294,10 +294,12 @@ describe('stalled partitions', () => {
     );
     const lease = await b.lease.grant({ ttl: 10_000 });
     await b.kv.put(`partitions/w/workers/${lease.id}`, JSON.stringify({ name: 'old', count: 6 }), { lease });
-    await cluster.advance(20_000);
-    expect(layout()[0]).toBe('-');
+    await cluster.advance(1_000);
+    for (const index of [3, 4, 5]) await b.kv.put(`partitions/w/owners/${index}`, '', { lease });
+    await cluster.advance(19_000);
+    expect(layout()).toBe('-xx---');
     await cluster.advance(5_000);
-    expect(layout()).toBe('xxxxxx');
+    expect(layout()).toBe('xxx---');
   });
 
   it('keeps a partition whose function has returned, and warns if it still reports progress', async () => {
