@@ -1,5 +1,5 @@
 /** The failures and stalls that clients report, as `quoratectl`, the console and the metrics show them. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import { campaign } from '../../client/integrations/nestjs/campaign.js';
 import { silentLogger } from '../../client/lib/logger.js';
@@ -129,7 +129,8 @@ describe.runIf(requirePeer('quorate'))('reported work', () => {
     await enableAuth({ reader: ['read', 'shop/'], outsider: ['readwrite', 'own/'] });
     const fields = { kind: 'lock-stalled', partition: 0, token: 1, count: 0, durationMs: 0, error: '' } as const;
     for (const username of ['reader', 'outsider']) {
-      await using user = await connect(url, { auth: { user: username, password: 'secret' } });
+      const user = await connect(url, { auth: { user: username, password: 'secret' } });
+      onTestFinished(() => user.close({ timeout: 0 }));
       const names = ['shop/mutex/a', 'own/mutex/a'].map((name) => Buffer.from(name));
       await user.admin.rpc.write(
         REPORT_SERVICE,

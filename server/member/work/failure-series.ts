@@ -53,7 +53,8 @@ export class FailureSeries {
     this.#lastAt = now;
     if (token >= this.#newest.token) this.#newest = outcome;
     this.#failures.set(token, count);
-    if (this.#failures.size > TOKENS_MAX) this.#failures.delete(Math.min(...this.#failures.keys()));
+    const [firstReported = token] = this.#failures.keys();
+    if (this.#failures.size > TOKENS_MAX) this.#failures.delete(firstReported);
   }
 
   /** Forgets the failures up to `token`. */

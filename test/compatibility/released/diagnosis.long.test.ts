@@ -74,11 +74,12 @@ describe.runIf(requirePeer('quorate') && needsHistory())('diagnosis with members
       const log = (message: string): void => void logged.push(message);
       const logger = { debug() {}, info() {}, warn: log, error: log };
       for (const member of [old, upgraded]) {
-        await using client = await connect(member.spec.endpoint, { timeout: 60_000, logger });
+        const client = await connect(member.spec.endpoint, { timeout: 60_000, logger });
         const fail = (): Promise<never> => Promise.reject(new Error('disk full'));
         for (let term = 0; term < 3; term += 1)
           await expect(client.election(member.name).lead(fail)).rejects.toThrow('disk full');
         await client.kv.put('after', '');
+        await client.close();
       }
       expect(logged.filter((message) => /report|UNIMPLEMENTED/i.test(message))).toEqual([]);
       expect(await ctl(old, 'elections ls')).not.toContain('disk full');
