@@ -99,8 +99,7 @@ describe.runIf(requirePeer('quorate'))('every recipe', () => {
       partitions: 'taken over, work-stalled',
       feed: 'taken over, work-stalled',
       queue: 'taken over, work-stalled',
-      // The instances compete for each run, and the first one can win them all.
-      cron: expect.stringMatching(/work-stalled/),
+      cron: 'taken over, work-stalled',
     });
   });
 

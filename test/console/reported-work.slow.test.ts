@@ -132,11 +132,9 @@ describe.runIf(requirePeer('quorate'))('reported work', () => {
       const user = await connect(url, { auth: { user: username, password: 'secret' } });
       onTestFinished(() => user.close({ timeout: 0 }));
       const names = ['shop/mutex/a', 'own/mutex/a'].map((name) => Buffer.from(name));
-      await user.admin.rpc.write(
-        REPORT_SERVICE,
-        'report',
-        names.map((name) => ({ ...fields, name, client: username })),
-      );
+      await user.admin.rpc.write(REPORT_SERVICE, 'report', {
+        outcomes: names.map((name) => ({ ...fields, name, client: username })),
+      });
     }
     const seenBy = async (user: string) => {
       const { findings, json, screen } = await toolsOf(user);

@@ -2,6 +2,7 @@
  * Reports failed and stalled callbacks to the cluster, for `quoratectl doctor` and the alerts. A report is only a
  * diagnosis, so neither work nor `close` waits for it, its failure is silent, and it is not repeated.
  */
+import type { WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
 import { shortClientName } from '#common/client-name.js';
 import {
   OUTCOME_NAME_BYTES_MAX,
@@ -15,7 +16,7 @@ import { UINT32_MAX } from '../../core/numbers.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { REPORT_SERVICE, type WireOutcome } from '../../wire/report-wire.js';
+import { REPORT_SERVICE } from '../../wire/report-wire.js';
 
 export interface WorkReportsDeps {
   readonly rpc: Pick<AdminRpc, 'write'>;
@@ -28,7 +29,7 @@ export interface WorkReportsDeps {
   readonly isQuorate: () => boolean;
 }
 
-/** `WorkOutcome` in diagnosis.proto describes the kinds and their fields. */
+/** `WorkOutcome` in report.proto describes the kinds and their fields. */
 export interface Outcome {
   readonly kind: OutcomeKind;
   /** The full name of a lock, or a name in the client's namespace, such as `queue/mail`. */
@@ -50,7 +51,7 @@ export const OUTCOMES_PER_NAME_MAX = 64;
 export class WorkReports {
   readonly #deps: WorkReportsDeps;
   /** The unsent outcomes by kind and name, and then by partition and token. */
-  readonly #unsent = new Map<string, Map<string, WireOutcome>>();
+  readonly #unsent = new Map<string, Map<string, WorkOutcome>>();
   #unsentCount = 0;
   /** True while a request, or the pause after it, is in progress. */
   #isBusy = false;
@@ -65,8 +66,8 @@ export class WorkReports {
     if (closed.aborted || !isQuorate()) return;
     const wire = this.#toWire(outcome);
     if (wire.name.length > OUTCOME_NAME_BYTES_MAX) return;
-    const groupId = `${wire.kind} ${wire.name.toString('latin1')}`;
-    const group = this.#unsent.get(groupId) ?? new Map<string, WireOutcome>();
+    const groupId = `${wire.kind} ${Buffer.from(wire.name).toString('latin1')}`;
+    const group = this.#unsent.get(groupId) ?? new Map<string, WorkOutcome>();
     const id = `${wire.partition} ${wire.token}`;
     if (!group.has(id)) {
       if (this.#unsentCount >= OUTCOMES_MAX || group.size >= OUTCOMES_PER_NAME_MAX) return;
@@ -78,13 +79,13 @@ export class WorkReports {
     this.#deps.clock.defer(() => this.#send());
   }
 
-  #toWire({ kind, name, token, partition = 0, count = 0, durationMs = 0, error = '' }: Outcome): WireOutcome {
+  #toWire({ kind, name, token, partition = 0, count = 0, durationMs = 0, error = '' }: Outcome): WorkOutcome {
     const { namespace = Buffer.alloc(0), instance } = this.#deps;
     return {
       kind,
       name: typeof name === 'string' ? Buffer.concat([namespace, Buffer.from(name)]) : name,
       partition,
-      token,
+      token: BigInt(token),
       count: Math.min(count, UINT32_MAX),
       durationMs: Math.min(Math.round(durationMs), UINT32_MAX),
       error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
@@ -114,7 +115,7 @@ export class WorkReports {
     const outcomes = [...this.#unsent.values()].flatMap((group) => [...group.values()]);
     this.#unsent.clear();
     this.#unsentCount = 0;
-    return this.#deps.rpc.write(REPORT_SERVICE, 'report', outcomes, { timeout: REPORT_INTERVAL_MS });
+    return this.#deps.rpc.write(REPORT_SERVICE, 'report', { outcomes }, { timeout: REPORT_INTERVAL_MS });
   }
 
   #pause(ms: number): void {

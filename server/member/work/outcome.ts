@@ -1,7 +1,7 @@
 import type { OutcomeKind } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
 
-/** A fact that a client has reported about its work. `WorkOutcome` in diagnosis.proto describes the fields. */
+/** A fact that a client has reported about its work. `WorkOutcome` in report.proto describes the fields. */
 export interface Outcome {
   readonly kind: OutcomeKind;
   readonly name: ByteString;

@@ -1,5 +1,5 @@
 /** Converts the outcomes that clients report, and that members forward to each other. */
-import type { ReportRequest, WorkOutcome } from '@quorate/proto/quorate/v1/diagnosis.js';
+import type { ReportRequest, WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
 import { OUTCOME_KINDS, OUTCOME_NAME_BYTES_MAX, OUTCOME_TEXT_LENGTH_MAX, OUTCOMES_MAX } from '#common/work-outcomes.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';

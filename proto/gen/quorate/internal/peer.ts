@@ -21,7 +21,8 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ClusterEvent, LookResponse, Renewal, WorkOutcome } from "../v1/diagnosis.js";
+import { ClusterEvent, LookResponse, Renewal } from "../v1/diagnosis.js";
+import { WorkOutcome } from "../v1/report.js";
 import { RaftMessage } from "./raft.js";
 import { MemberRecord, StateSum } from "./storage.js";
 

@@ -7,9 +7,8 @@ import {
   REPORT_INTERVAL_MS,
   WorkReports,
 } from '../../../../client/recipes/runtime/work-reports.js';
-import { REPORT_SERVICE, type WireOutcome } from '../../../../client/wire/report-wire.js';
 import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
-import { ReportRequest } from '../../../../proto/gen/quorate/v1/diagnosis.js';
+import { ReportRequest } from '../../../../proto/gen/quorate/v1/report.js';
 import { TestClock } from '../../../../server/testing/test-clock.js';
 
 const FAILED = { kind: 'partition-failed', name: 'partitions/p', token: 2 ** 50 } as const;
@@ -19,8 +18,8 @@ function startReports() {
   const closing = new AbortController();
   const cluster = { state: 'connected' as ClientState, isQuorate: true, error: undefined as Error | undefined };
   const requests: ReportRequest['outcomes'][] = [];
-  const write = async (_service: unknown, _method: unknown, outcomes: readonly WireOutcome[]): Promise<void> => {
-    requests.push(ReportRequest.decode(REPORT_SERVICE.methods.report.requestType.encode(outcomes).finish()).outcomes);
+  const write = async (_service: unknown, _method: unknown, request: ReportRequest): Promise<void> => {
+    requests.push(ReportRequest.decode(ReportRequest.encode(request).finish()).outcomes);
     if (cluster.error !== undefined) throw cluster.error;
   };
   const reports = new WorkReports({
@@ -36,7 +35,7 @@ function startReports() {
 }
 
 describe('WorkReports', () => {
-  it('sends the first outcome at once, in the encoding of the generated code', async () => {
+  it('sends the first outcome at once, within the limits of its fields', async () => {
     const { clock, reports, requests } = startReports();
     reports.add({ ...FAILED, partition: 7, count: 3, durationMs: 2 ** 40, error: new Error('é'.repeat(500)) });
     await clock.advance(0);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
-import { WorkOutcome } from '../../../../proto/gen/quorate/v1/diagnosis.js';
+import { WorkOutcome } from '../../../../proto/gen/quorate/v1/report.js';
 import { RECORDS_MAX } from '../../../../server/member/work/named-records.js';
 import type { Outcome } from '../../../../server/member/work/outcome.js';
 import { FORWARDED_MAX, ReportedWork } from '../../../../server/member/work/reported-work.js';
