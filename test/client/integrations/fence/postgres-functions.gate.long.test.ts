@@ -1,4 +1,4 @@
-/** Tests `quorate_claim` and `quorate_guard` as a role without special rights. */
+/** Tests the functions of `postgresFenceSql` as a role without special rights. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Pool, PoolConfig } from 'pg';
@@ -17,16 +17,67 @@ const TABLES = `
   CREATE TRIGGER fence BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON reports EXECUTE FUNCTION quorate_guard('report');
   CREATE TABLE tags ("Tag ""Name" text);
   CREATE TRIGGER fence BEFORE INSERT OR DELETE ON tags FOR EACH ROW EXECUTE FUNCTION quorate_guard('', 'Tag "Name')`;
+/** The documented guard. The database `conditions` runs the same cases with it. */
+const CONDITIONS = `
+  CREATE TABLE accounts (id int, balance int, notes json DEFAULT '"\\u0000"');
+  CREATE TRIGGER fence_old AFTER UPDATE OR DELETE ON accounts FOR EACH ROW
+    WHEN (NOT quorate_claimed('account/' || OLD.id)) EXECUTE FUNCTION quorate_reject();
+  CREATE TRIGGER fence_new AFTER INSERT OR UPDATE ON accounts FOR EACH ROW
+    WHEN (NOT quorate_claimed('account/' || NEW.id)) EXECUTE FUNCTION quorate_reject();
+  CREATE TRIGGER whole BEFORE TRUNCATE ON accounts EXECUTE FUNCTION quorate_reject();
+  CREATE TABLE reports (day int);
+  CREATE TRIGGER fence BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON reports
+    WHEN (NOT quorate_claimed('report')) EXECUTE FUNCTION quorate_reject();
+  CREATE TABLE tags ()`;
 const RESET = `
   SELECT quorate_disable_guard(); TRUNCATE accounts, fences, tags;
   INSERT INTO accounts VALUES (1, 0), (2, 0); INSERT INTO fences VALUES ('account/1', 5)`;
 const claim = (id: number, token = 5): string => `SELECT quorate_claim('account/${id}', ${token})`;
+const shared = (id: number, token = 5): string => `SELECT quorate_claim_shared('account/${id}', ${token})`;
+const [MAINTAIN, MAINTAIN_ALL] = ["SELECT quorate_maintenance('account/1')", 'SELECT quorate_maintenance()'];
 const DEPOSIT = 'UPDATE accounts SET balance = balance + 1 WHERE id = 1';
 const [DONE, STALE, UNCLAIMED, INVALID] = ['committed', 'QF001', 'QF002', '22023'];
 
 const CASES: readonly [title: string, outcome: string, ...statements: string[]][] = [
   ['a claimed write', DONE, claim(1), DEPOSIT],
   ['a stale token', STALE, claim(1, 4)],
+  ['a token below that of the last claim', STALE, claim(1, 7), 'COMMIT', 'BEGIN', claim(1, 6)],
+  ['a shared claim', DONE, shared(1), DEPOSIT],
+  ['a first shared claim', DONE, shared(3), 'INSERT INTO accounts VALUES (3)'],
+  ['a stale shared claim', STALE, shared(1, 4)],
+  ['a token below that of the last shared claim', STALE, shared(1, 7), 'COMMIT', 'BEGIN', shared(1, 6)],
+  ['a shared claim that was rolled back', UNCLAIMED, 'SAVEPOINT s', shared(1), 'ROLLBACK TO s', DEPOSIT],
+  ['a shared claim of another fence', UNCLAIMED, shared(2), DEPOSIT],
+  ['a shared claim with a token of 0', INVALID, shared(1, 0)],
+  ['the maintenance of a fence', DONE, MAINTAIN, DEPOSIT, 'COMMIT', 'BEGIN', claim(1)],
+  ['a stale token after maintenance', STALE, MAINTAIN, MAINTAIN_ALL, 'COMMIT', 'BEGIN', claim(1, 4)],
+  ['the maintenance of a new fence', DONE, "SELECT quorate_maintenance('account/3')", 'COMMIT', 'BEGIN', claim(3, 1)],
+  ['the maintenance of another fence', UNCLAIMED, MAINTAIN, 'DELETE FROM accounts'],
+  [
+    'the maintenance of all fences',
+    DONE,
+    MAINTAIN_ALL,
+    DEPOSIT,
+    'INSERT INTO accounts VALUES (NULL)',
+    'TRUNCATE accounts',
+  ],
+  ['a write after maintenance', UNCLAIMED, MAINTAIN_ALL, 'COMMIT', 'BEGIN', DEPOSIT],
+  ['maintenance that was rolled back', UNCLAIMED, 'SAVEPOINT s', MAINTAIN_ALL, 'ROLLBACK TO s', DEPOSIT],
+  ["another schema's maintenance", UNCLAIMED, 'SELECT "Other Tenant".quorate_maintenance()', DEPOSIT],
+  ['the maintenance of a null name', INVALID, 'SELECT quorate_maintenance(NULL)'],
+  [
+    'more claims than settings',
+    DONE,
+    "SELECT count(quorate_claim('account/' || id, 5)) FROM generate_series(3, 300) AS id",
+    'INSERT INTO accounts SELECT generate_series(3, 300)',
+  ],
+  [
+    'a claim of a longer name in the same setting',
+    UNCLAIMED,
+    `SELECT quorate_claim(min('account/1' || n), 5) FROM generate_series(0, 9999) AS n
+      WHERE hashtext('account/1' || n) & 255 = hashtext('account/1') & 255`,
+    DEPOSIT,
+  ],
   ['a forgotten claim', UNCLAIMED, DEPOSIT],
   ['a wrong name', UNCLAIMED, claim(11), DEPOSIT],
   ['a claim of an earlier transaction', UNCLAIMED, claim(1), 'COMMIT', 'BEGIN', DEPOSIT],
@@ -75,6 +126,23 @@ async function transact(pool: Pool, statements: readonly string[], begin = 'BEGI
   return codes[0] ?? DONE;
 }
 
+type Session = Awaited<ReturnType<typeof openSession>>;
+
+/** `run` resolves with DONE or a SQLSTATE, and `value` with the first column of the first row. */
+async function openSession(pool: Pool) {
+  const connection = await pool.connect();
+  // The pool has size 1 and no idle timeout, so the connection stays open.
+  connection.release();
+  const value = async (text: string): Promise<unknown> =>
+    (await connection.query({ text, rowMode: 'array' })).rows[0]?.[0];
+  const run = (sql: string): Promise<string> =>
+    connection.query(sql).then(
+      () => DONE,
+      (error: { code: string }) => error.code,
+    );
+  return { value, run, pid: Number(await value('SELECT pg_backend_pid()')) };
+}
+
 describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', () => {
   const port = useDatabase('postgres');
   const bouncer = useDatabase('pgbouncer', port);
@@ -88,12 +156,15 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
   beforeAll(async () => {
     const admin = open({ user: 'postgres', database: 'postgres' });
     await admin.query('CREATE ROLE app LOGIN');
-    for (const database of ['shop', 'restored']) await admin.query(`CREATE DATABASE ${database} OWNER app`);
+    for (const database of ['shop', 'restored', 'conditions'])
+      await admin.query(`CREATE DATABASE ${database} OWNER app`);
     const racing = open({ max: 4, options: '-c default_transaction_isolation=serializable' });
     await Promise.all([1, 2, 3, 4].map(() => racing.query(fence.postgresFenceSql)));
     await racing.query(
       `${TABLES}; CREATE SCHEMA "Other Tenant"; SET search_path = "Other Tenant"; ${fence.postgresFenceSql}`,
     );
+    const otherTenant = `CREATE SCHEMA "Other Tenant"; SET LOCAL search_path = "Other Tenant"; ${fence.postgresFenceSql}`;
+    await open({ database: 'conditions' }).query(`${fence.postgresFenceSql}; ${CONDITIONS}; ${otherTenant}`);
     const url = `postgres://app@127.0.0.1:${port()}`;
     execFileSync('psql', ['-v', 'ON_ERROR_STOP=1', `${url}/restored`], {
       input: execFileSync('pg_dump', [`${url}/shop`]),
@@ -106,6 +177,7 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
     ['at REPEATABLE READ', 'BEGIN ISOLATION LEVEL REPEATABLE READ', () => ({})],
     ['at SERIALIZABLE', 'BEGIN ISOLATION LEVEL SERIALIZABLE', () => ({})],
     ['behind PgBouncer', 'BEGIN', () => ({ port: bouncer() })],
+    ['with trigger conditions', 'BEGIN', () => ({ database: 'conditions' })],
     ['after a restore', 'BEGIN', () => ({ database: 'restored' })],
   ])('%s', (_where, begin, config) => {
     let pool: Pool;
@@ -149,6 +221,107 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
     });
   });
 
+  describe('in several sessions', () => {
+    const REPEATABLE = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
+    let observer: Session, a: Session, b: Session, c: Session;
+    beforeAll(async () => {
+      const session = () => openSession(open({ database: 'conditions', idleTimeoutMillis: 0 }));
+      [observer, a, b, c] = await Promise.all([session(), session(), session(), session()]);
+    });
+    beforeEach(async () => {
+      await Promise.all([a, b, c].map((session) => session.run('ROLLBACK')));
+      await observer.run(RESET);
+    });
+    /** Sends `sql`, and resolves with its pending outcome once it waits for a lock. */
+    const blocked = async (session: Session, sql: string) => {
+      const outcome = session.run(sql);
+      await expect.poll(() => observer.value(`SELECT pg_blocking_pids(${session.pid}) <> '{}'`)).toBe(true);
+      return { outcome };
+    };
+    const BALANCE = 'SELECT balance FROM accounts WHERE id = 1';
+
+    it.each(['BEGIN', REPEATABLE])('overlaps the shared claims of a holder after %s', async (begin) => {
+      for (const session of [a, b, c]) expect(await session.run(`${begin}; ${shared(1)}`)).toBe(DONE);
+      expect(await a.run(`${DEPOSIT}; COMMIT`)).toBe(DONE);
+      expect(await b.run(`${shared(1)}; COMMIT`)).toBe(DONE);
+    });
+
+    it.each([shared(1, 6), claim(1, 6), MAINTAIN, MAINTAIN_ALL])(
+      'lets %s wait for the open shared claims, but not for new ones',
+      async (statement) => {
+        await a.run(`BEGIN; ${shared(1)}`);
+        const successor = await blocked(b, `BEGIN; ${statement}`);
+        const late = await blocked(c, `BEGIN; ${shared(1)}`);
+        expect(await a.run(`${shared(1)}; ${DEPOSIT}; COMMIT`)).toBe(DONE);
+        expect([await successor.outcome, await b.value(BALANCE)]).toEqual([DONE, 1]);
+        expect(await b.run(`${MAINTAIN}; ${DEPOSIT}; COMMIT`)).toBe(DONE);
+        expect(await late.outcome).toBe(statement.includes('maintenance') ? DONE : STALE);
+      },
+    );
+
+    it.each([shared(1, 6), claim(1, 6), MAINTAIN])(
+      'fails %s if its snapshot lacks the commit of a shared claim',
+      async (statement) => {
+        await a.run(`BEGIN; ${shared(1)}; ${DEPOSIT}`);
+        const successor = await blocked(b, `${REPEATABLE}; ${statement}`);
+        await a.run('COMMIT');
+        expect(await successor.outcome).toBe('40001');
+        expect([await b.run(`ROLLBACK; ${REPEATABLE}; ${statement}`), await b.value(BALANCE)]).toEqual([DONE, 1]);
+      },
+    );
+
+    it("shares the fence after a new holder's first transaction", async () => {
+      await a.run(`BEGIN; ${shared(1, 6)}`);
+      const others = [await blocked(b, `BEGIN; ${shared(1, 6)}`), await blocked(c, `BEGIN; ${shared(1, 6)}`)];
+      await a.run('COMMIT');
+      expect(await Promise.all(others.map(({ outcome }) => outcome))).toEqual([DONE, DONE]);
+    });
+
+    it.each([MAINTAIN, MAINTAIN_ALL])('loses no write to %s beside a holder that has read', async (statement) => {
+      await a.run(`BEGIN; ${claim(1)}; ${BALANCE}`);
+      const migration = await blocked(
+        b,
+        `BEGIN; ${statement}; UPDATE accounts SET balance = balance + 1000 WHERE id = 1`,
+      );
+      await a.run('UPDATE accounts SET balance = 10 WHERE id = 1; COMMIT');
+      await migration.outcome;
+      const next = await blocked(a, `BEGIN; ${claim(1)}`);
+      await b.run('COMMIT');
+      expect([await next.outcome, await a.value(BALANCE)]).toEqual([DONE, 1_010]);
+    });
+
+    it('refuses to let the maintenance of all fences wait with a snapshot', async () => {
+      await a.run(`BEGIN; ${claim(1)}`);
+      expect(await b.run(`${REPEATABLE}; ${MAINTAIN_ALL}`)).toBe('40001');
+    });
+
+    it('applies idle_ms to a shared claim', async () => {
+      await a.run("BEGIN; SELECT quorate_claim_shared('account/1', 5, 60000)");
+      expect(await a.value('SHOW idle_in_transaction_session_timeout')).toBe('1min');
+    });
+
+    it('holds no advisory lock for an exclusive claim, which would limit their number', async () => {
+      await a.run(`BEGIN; ${claim(1)}; ${claim(2)}`);
+      expect(
+        await a.value("SELECT count(*)::int FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"),
+      ).toBe(0);
+    });
+
+    it('guards a renamed, composite key without reading a large value', async () => {
+      const BLOCKS = "SELECT pg_stat_get_xact_blocks_fetched(reltoastrelid)::int FROM pg_class WHERE relname = 'pages'";
+      await a.run(`BEGIN; CREATE TABLE pages (site int, id int, views int, body text);
+        INSERT INTO pages SELECT 1, 2, 0, string_agg(md5(n::text), '') FROM generate_series(1, 10000) AS n;
+        CREATE TRIGGER fence_old AFTER UPDATE ON pages FOR EACH ROW
+          WHEN (NOT quorate_claimed('page/' || OLD.site || '/' || OLD.id)) EXECUTE FUNCTION quorate_reject();
+        ALTER TABLE pages RENAME id TO number; SAVEPOINT s`);
+      const VIEW = 'UPDATE pages SET views = views + 1';
+      await expect(a.value(VIEW)).rejects.toThrow("UPDATE on pages needs the fence 'page/1/2'");
+      await a.run("ROLLBACK TO s; SELECT quorate_claim('page/1/2', 1)");
+      const before = await a.value(BLOCKS);
+      expect([await a.run(VIEW), await a.value(BLOCKS)]).toEqual([DONE, before]);
+    });
+  });
+
   it('treats names as text, and keeps the row of a BEFORE trigger', async () => {
     const [pool, name] = [open(), `'"\\<>{,} %s ü`];
     await pool.query('BEGIN');
@@ -167,8 +340,12 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
       ),
     );
     expect(errors.map((error) => [isLockLost(error), fence.fenceStatus(error), String(error)])).toEqual([
-      [true, 409, expect.stringContaining("token 4 is stale: the fence 'account/1'")],
-      [false, undefined, expect.stringContaining("quorate_claim('account/1', token)")],
+      [true, 409, expect.stringContaining("token 4 is stale: the fence 'account/1' has seen a higher token, 5")],
+      [
+        false,
+        undefined,
+        expect.stringMatching(/quorate_claim\('account\/1', token\).*quorate_maintenance\('account\/1'\)/),
+      ],
       [false, undefined, expect.stringContaining('run postgresFenceSql again')],
     ]);
   });
