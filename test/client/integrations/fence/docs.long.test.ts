@@ -1,6 +1,6 @@
 /** Compiles the examples of the guides that use databases, and runs them unchanged against a member and real databases. */
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -80,6 +80,15 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'redis')
       const args = [`${baseNameOf(name)}.mjs`];
       const { stderr } = await run(process.execPath, args, { cwd: folder, timeout: 120_000 });
       expect(stderr).toBe('');
+    });
+
+    it('have SQL that runs on the tables of the first example', async () => {
+      const pool = openPool(postgres());
+      onTestFinished(() => pool.end());
+      const guide = await readFile(join(root, 'docs/guides/fencing.md'), 'utf8');
+      for (const [, sql = ''] of guide.matchAll(/<!-- docs: sql -->\n```sql\n([^`]*)/g)) await pool.query(sql);
+      expect((await pool.query('SELECT balance FROM wallets')).rows).toEqual([{ balance: 10_000 }]);
+      expect((await pool.query("SELECT token FROM fences WHERE name = 'settlement'")).rows).toEqual([{ token: '42' }]);
     });
 
     it('resume a feed after PostgreSQL has terminated its connection', async () => {

@@ -156,7 +156,7 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
   beforeAll(async () => {
     const admin = open({ user: 'postgres', database: 'postgres' });
     await admin.query('CREATE ROLE app LOGIN');
-    for (const database of ['shop', 'restored', 'conditions'])
+    for (const database of ['shop', 'restored', 'conditions', 'upgraded'])
       await admin.query(`CREATE DATABASE ${database} OWNER app`);
     const racing = open({ max: 4, options: '-c default_transaction_isolation=serializable' });
     await Promise.all([1, 2, 3, 4].map(() => racing.query(fence.postgresFenceSql)));
@@ -320,6 +320,20 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
       const before = await a.value(BLOCKS);
       expect([await a.run(VIEW), await a.value(BLOCKS)]).toEqual([DONE, before]);
     });
+  });
+
+  it('upgrades an installation of 0.8.0 while a holder writes', async () => {
+    const [migrator, holder] = [open({ database: 'upgraded' }), open({ database: 'upgraded', idleTimeoutMillis: 0 })];
+    const released = readFileSync(new URL('../../../testdata/released/7f2a11ac/fence.sql', import.meta.url), 'utf8');
+    await migrator.query(`${released}; ${TABLES}; ${RESET}`);
+    await holder.query(`BEGIN; ${claim(1, 6)}; ${DEPOSIT}`);
+    await migrator.query(fence.postgresFenceSql);
+    await holder.query(`${DEPOSIT}; COMMIT`);
+    const outcomes = [];
+    for (const statements of [[claim(1)], [DEPOSIT], [shared(1, 6), DEPOSIT], [MAINTAIN_ALL, DEPOSIT]])
+      outcomes.push(await transact(holder, statements));
+    expect(outcomes).toEqual([STALE, UNCLAIMED, DONE, DONE]);
+    expect((await holder.query('SELECT balance FROM accounts WHERE id = 1')).rows).toEqual([{ balance: 4 }]);
   });
 
   it('treats names as text, and keeps the row of a BEFORE trigger', async () => {
