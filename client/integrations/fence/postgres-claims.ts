@@ -8,8 +8,10 @@ import { isClaimed, recordClaim, START_MAINTENANCE } from './postgres-records.js
 
 /** The seconds for which a shared claim pauses after a wait, so that a successor's retry goes first. */
 const YIELD_SECONDS = 0.1;
-/** The SQLSTATE that rolls a block back to release its advisory lock. It never leaves the function. */
-const RELEASE_GATE = 'QF000';
+/** The seconds for which a successor keeps the gate before it fails, so that the holder's next claim waits and pauses too. */
+const KEEP_GATE_SECONDS = 0.05;
+/** The SQLSTATE that rolls a block back to release its lock. It never leaves the function. */
+const RELEASE_LOCK = 'QF000';
 
 /**
  * The key of a fence's gate, an advisory lock that shared claims hold in shared mode. PostgreSQL lets a new FOR SHARE pass a
@@ -44,10 +46,15 @@ const RAISE_STALE = `
         HINT = 'If no newer holder exists, the mark is from another cluster or namespace, as after loading a dump or '
           || 'restarting quorate dev without --data-dir. Stop all holders, and delete the row in the table fences.';`;
 
-/** A shared claim does not change the mark's row, so PostgreSQL itself would accept a snapshot that lacks its commit. */
+/**
+ * A shared claim does not change the mark's row, so PostgreSQL itself would accept a snapshot that lacks its commit.
+ * Only the first claim in the queue keeps the gate before it fails. Otherwise the retries would block each other forever.
+ */
 const WAIT_AT_GATE = `
+      is_first := CASE WHEN pg_try_advisory_lock_shared(gate) THEN pg_advisory_unlock_shared(gate) ELSE false END;
       PERFORM pg_advisory_xact_lock(gate);
       IF ${KEEPS_SNAPSHOT} THEN
+        IF is_first THEN PERFORM pg_sleep(${KEEP_GATE_SECONDS}); END IF;
         RAISE serialization_failure USING
           MESSAGE = format('the claim of the fence %L has waited for transactions that its snapshot does not include', name),
           HINT = 'Run the transaction again.';
@@ -56,8 +63,10 @@ const WAIT_AT_GATE = `
 /**
  * Takes the gate only if it is in use. A transaction may claim any number of fences, and holding a gate for each would fill
  * PostgreSQL's lock table. A transaction that has claimed the fence must not queue behind those that wait for it.
+ * The first statement waits for `quorate_maintenance()`, during which shared claims may take the gate.
  */
 const OUTLAST_SHARED_CLAIMS = `
+    PERFORM FROM fences WHERE false FOR KEY SHARE;
     IF NOT (CASE WHEN pg_try_advisory_lock(gate) THEN pg_advisory_unlock(gate) ELSE ${isClaimed('name')} END) THEN${WAIT_AT_GATE}
     END IF;`;
 
@@ -67,6 +76,7 @@ const CLAIM = `
   #variable_conflict use_column
   DECLARE
     ${GATE}
+    is_first boolean;
     highest bigint;
   BEGIN${CHECK_ARGUMENTS}${OUTLAST_SHARED_CLAIMS}
     INSERT INTO fences AS mark (name, token) VALUES (quorate_claim.name, quorate_claim.token)
@@ -79,11 +89,20 @@ const CLAIM = `
 
 const READ_MARK = 'SELECT mark.token INTO highest FROM fences AS mark WHERE mark.name = quorate_claim_shared.name';
 
+/** Returns a PL/pgSQL block that waits for the lock of `statement`, releases it, and pauses for a successor to take it. */
+const yieldAfter = (statement: string): string => `BEGIN
+          ${statement};
+          RAISE SQLSTATE '${RELEASE_LOCK}';
+        EXCEPTION WHEN SQLSTATE '${RELEASE_LOCK}' THEN
+          PERFORM pg_sleep(${YIELD_SECONDS});
+        END;`;
+
 const CLAIM_SHARED = `
   CREATE OR REPLACE FUNCTION quorate_claim_shared(name text, token bigint, idle_ms bigint DEFAULT NULL) RETURNS boolean
   LANGUAGE plpgsql SET search_path FROM CURRENT AS $function$
   DECLARE
     ${GATE}
+    is_first boolean;
     highest bigint;
   BEGIN${CHECK_ARGUMENTS}
     LOOP
@@ -91,25 +110,25 @@ const CLAIM_SHARED = `
       EXIT WHEN highest > token OR ${isClaimed('name')};
       IF highest = token THEN
         EXIT WHEN pg_try_advisory_xact_lock_shared(gate);
-        BEGIN
-          PERFORM pg_advisory_xact_lock_shared(gate);
-          RAISE SQLSTATE '${RELEASE_GATE}';
-        EXCEPTION WHEN SQLSTATE '${RELEASE_GATE}' THEN
-          PERFORM pg_sleep(${YIELD_SECONDS});
-        END;
+        ${yieldAfter('PERFORM pg_advisory_xact_lock_shared(gate)')}
       ELSE
         EXIT WHEN pg_try_advisory_xact_lock(gate);
         BEGIN${WAIT_AT_GATE}
           ${READ_MARK};
           EXIT WHEN highest IS DISTINCT FROM token;
-          RAISE SQLSTATE '${RELEASE_GATE}';
-        EXCEPTION WHEN SQLSTATE '${RELEASE_GATE}' THEN
+          RAISE SQLSTATE '${RELEASE_LOCK}';
+        EXCEPTION WHEN SQLSTATE '${RELEASE_LOCK}' THEN
           -- Another transaction of this holder has raised the mark, so this one can share it.
         END;
       END IF;
     END LOOP;
     IF highest = token THEN
-      ${READ_MARK} FOR SHARE;
+      ${READ_MARK} FOR SHARE SKIP LOCKED;
+      IF NOT FOUND THEN
+        -- A successor may wait for the same exclusive claim, and has then passed the gate.
+        ${yieldAfter(`${READ_MARK} FOR SHARE`)}
+        ${READ_MARK} FOR SHARE;
+      END IF;
     END IF;
     IF highest > token THEN${RAISE_STALE}
     ELSIF highest IS DISTINCT FROM token THEN
@@ -126,6 +145,7 @@ const MAINTENANCE = `
   #variable_conflict use_column
   DECLARE
     ${GATE}
+    is_first boolean;
   BEGIN${CHECK_NAME}${OUTLAST_SHARED_CLAIMS}
     INSERT INTO fences AS mark (name, token) VALUES (quorate_maintenance.name, 0)
     ON CONFLICT (name) DO UPDATE SET token = mark.token;
