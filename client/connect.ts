@@ -61,7 +61,7 @@ import { guardedLogger } from './lib/guarded-logger.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { clientRandom, randomId } from './lib/random.js';
 import { Admission } from './recipes/runtime/admission.js';
-import { WorkReports } from './recipes/runtime/work-reports.js';
+import { hasFakeTimers, WorkReports } from './recipes/runtime/work-reports.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import type { Transport } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
@@ -272,6 +272,8 @@ export interface SharedDeps
     AdminRpcDeps,
     Connectivity,
     Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions' | 'waitForOwnLocks'> {
+  /** See `Transport.isSimulated`. */
+  readonly isSimulated: boolean;
   readonly tokenMonitor: TokenMonitor;
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
@@ -349,6 +351,7 @@ function createDeps(
   return {
     ...connectivity,
     usesTls: tls !== undefined,
+    isSimulated: transport.isSimulated === true,
     tokenMonitor,
     closed: closing.signal,
     requests,
@@ -509,7 +512,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
       rpc: admin.rpc,
       namespace: requests.namespace,
       state,
-      isQuorate: isExactlyOnce,
+      isEnabled: () => isExactlyOnce() && !deps.isSimulated && !hasFakeTimers(),
     }),
     caller: new TracedCaller(caller),
     isExactlyOnce,

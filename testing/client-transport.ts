@@ -42,6 +42,7 @@ const TIMED_OUT: CallStatus = { name: 'DEADLINE_EXCEEDED', text: 'the deadline p
 
 export class ClientTransport implements Transport {
   readonly isSingleCluster = true;
+  readonly isSimulated = true;
   readonly isDirect: boolean;
   /** If set, the next reply to a request is lost, and this function is called. */
   onReplyLost: (() => void) | undefined;

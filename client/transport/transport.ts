@@ -103,6 +103,8 @@ export interface Transport {
   readonly isSingleCluster?: boolean;
   /** @internal @hidden True if no load balancer can hold a connection, so that a deadline needs no fresh one. */
   readonly isDirect?: boolean;
+  /** @internal @hidden True in a test cluster, where a further request would change the runs of recorded seeds. */
+  readonly isSimulated?: boolean;
   /**
    * Returns a new connection to `address` (`host:port`) without doing I/O. Connections do not block each other. With
    * `expectsHeartbeats`, the client detects a dead member itself, so the transport's own checks can be lenient.

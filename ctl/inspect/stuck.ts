@@ -54,7 +54,8 @@ async function read(admin: Admin, request: Partial<StuckRequest>, options: Optio
     namespace: formatBytes(one.namespace),
     name: formatBytes(one.name),
     ageMs: Number(one.ageMs),
-    token: Number(one.token),
+    subject: one.subject ?? '',
+    token: Number(one.token ?? 0),
     fullName: Buffer.concat([one.namespace, one.name]),
   }));
   const gap = 'a member checks 5,000 objects of each kind, and lists 50 problems of each kind';

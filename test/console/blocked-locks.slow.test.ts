@@ -55,6 +55,18 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     expect(await subjectsOf('pool')).toEqual(['shop/semaphore/pool']);
   });
 
+  it('is not reported for a standby instance that restarts twice', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    await (await client('holder')).mutex('long').acquire();
+    for (const name of ['first', 'second']) {
+      const standby = await client(name);
+      inBackground(standby.mutex('long').acquire());
+      await clock.advance(61_000);
+      await standby.close();
+    }
+    expect(await findings()).toEqual([]);
+  });
+
   it('is not reported for try-locks, candidates, queues that move, or the standby instances of a deploy', async () => {
     const { client, clock, findings } = await startTimedMember();
     const [holder, other] = [await client('holder'), await client('other')];

@@ -1,5 +1,5 @@
 /** The failures and stalls that clients report, as `quoratectl`, the console and the metrics show them. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { campaign } from '../../client/integrations/nestjs/campaign.js';
 import { silentLogger } from '../../client/lib/logger.js';
@@ -44,6 +44,38 @@ describe.runIf(requirePeer('quorate'))('an election whose terms end with an erro
     await app.close();
     await clock.advance(5_000);
     expect(await findings()).toEqual([]);
+  });
+
+  it('is not reported if terms that returned lie between the errors of one request', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const election = (await client('app')).election('indexer');
+    const work = (): void => undefined;
+    for (const body of [work, work, fail, work, fail, work, fail, work]) await election.lead(body).catch(work);
+    await clock.advance(7_000);
+    expect(await findings()).toEqual([]);
+  });
+
+  it('ends with a short term that returns after its signal option has aborted', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const election = (await client('app')).election('indexer');
+    for (const body of [fail, fail, fail]) await election.lead(body).catch(() => undefined);
+    await clock.advance(4_000);
+    expect(await findings()).toHaveLength(1);
+    const stop = new AbortController();
+    await election.lead(() => stop.abort(), { signal: stop.signal });
+    await clock.advance(4_000);
+    expect(await findings()).toEqual([]);
+  });
+
+  it('is not reported under fake timers, on which grpc-js would leave a timer', async () => {
+    const { url } = await startTimedMember();
+    const app = await connect(url);
+    onTestFinished(() => app.close({ timeout: 0 }));
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    await app.election('indexer').lead(() => undefined);
+    await app.kv.put('k', 'v');
+    expect(vi.getTimerCount()).toBe(0);
   });
 
   it('is reported for processes that exit after one term each, until a term of another one returns', async () => {

@@ -25,8 +25,8 @@ export interface WorkReportsDeps {
   readonly namespace: Buffer | undefined;
   readonly closed: AbortSignal;
   readonly state: () => ClientState;
-  /** Returns false for etcd. */
-  readonly isQuorate: () => boolean;
+  /** Returns false for etcd, and in an application's test, which a report could disturb. */
+  readonly isEnabled: () => boolean;
 }
 
 /** `WorkOutcome` in report.proto describes the kinds and their fields. */
@@ -48,6 +48,14 @@ const UNSUPPORTED_PAUSE_MS = 60_000;
 /** The most unsent outcomes of one kind and name, so that one failing recipe cannot displace the others. */
 export const OUTCOMES_PER_NAME_MAX = 64;
 
+/**
+ * Detects the fake timers of Jest, Vitest and Sinon. After a unary call, grpc-js keeps a timer on the global `setTimeout`
+ * that sets itself again, so `runAllTimers` would never end.
+ */
+export function hasFakeTimers(): boolean {
+  return 'clock' in globalThis.setTimeout || '_isMockFunction' in globalThis.setTimeout;
+}
+
 export class WorkReports {
   readonly #deps: WorkReportsDeps;
   /** The unsent outcomes by kind and name, and then by partition and token. */
@@ -62,8 +70,8 @@ export class WorkReports {
 
   /** Sends the first outcomes in this tick, because a process often exits after an error. Later ones share a request. */
   add(outcome: Outcome): void {
-    const { closed, isQuorate } = this.#deps;
-    if (closed.aborted || !isQuorate()) return;
+    const { closed, isEnabled } = this.#deps;
+    if (closed.aborted || !isEnabled()) return;
     const wire = this.#toWire(outcome);
     if (wire.name.length > OUTCOME_NAME_BYTES_MAX) return;
     const groupId = `${wire.kind} ${Buffer.from(wire.name).toString('latin1')}`;

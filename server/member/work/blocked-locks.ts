@@ -16,6 +16,9 @@ export interface BlockedLocksDeps {
   readonly clock: Pick<Clock, 'now'>;
 }
 
+/** Fewer withdrawals are more likely the restarts of a standby instance. */
+const TIMEOUTS_MIN = 4;
+
 /** The timeouts behind one holder. */
 interface Series {
   readonly token: number;
@@ -65,7 +68,7 @@ export class BlockedLocks {
       const holder = this.#blockerOf(name);
       const { token, count, startedAt, lastAt } = series;
       if (holder === undefined || !this.#continues(series, holder)) this.#series.delete(name);
-      else if (lastAt - startedAt >= BLOCKED_MS) {
+      else if (lastAt - startedAt >= BLOCKED_MS && count >= TIMEOUTS_MIN) {
         const client = clientOf(holder);
         problems.push({ code: 'lock-blocked', count, ageMs: now - startedAt, client, token, ...lockObject(name) });
       }

@@ -55,7 +55,8 @@ export class ReportedWork extends PeriodicTask {
 
   /** Ignores the outcomes of work that `caller` has no permission to do. */
   fromClient(outcomes: readonly Outcome[], caller: Caller): void {
-    for (const outcome of outcomes) {
+    // A client groups its outcomes by kind, but a term that returned ends only the failures before it.
+    for (const outcome of outcomes.toSorted((a, b) => a.token - b.token)) {
       if (!hasDirectory(outcome) || !this.#mayWrite(caller, outcome)) continue;
       const { kind, name, token, client } = outcome;
       this.#record(outcome);

@@ -33,7 +33,7 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK, sink?: OutcomeSink)
   calls.serve(
     DiagnosisDefinition,
     stuck,
-    async ({ feed, electionsOnly }, { options }) => {
+    async ({ feed, electionsOnly = false }, { options }) => {
       const report = await work.report({
         caller: options.caller ?? NOBODY,
         feed: feed.length === 0 ? undefined : byteStringFrom(feed),

@@ -152,3 +152,12 @@ describe('a schedule with jobTimeout', () => {
     expect(logged).toEqual([expect.stringMatching(/jobTimeout .*-1/)]);
   });
 });
+
+it('sends no report of a term in a test cluster, where it would use up a planned fault', async () => {
+  const { cluster, client } = await setUp();
+  for (let term = 0; term < 2; term += 1) await client.election('e').lead(() => undefined);
+  cluster.dropNextReply(client, { isolateFor: 8_000 });
+  await cluster.advance(4_000);
+  const error = await cluster.advanceUntil(client.kv.put('k', 'v').catch((thrown: unknown) => thrown));
+  expect(error).toMatchObject({ outcome: 'unknown' });
+});

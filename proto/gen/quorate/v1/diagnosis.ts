@@ -404,7 +404,7 @@ export interface StuckRequest {
   /** The full name of the only feed to check, such as `shop/feed/search`. Empty checks all work. */
   feed: Buffer;
   /** Checks only the elections. Releases up to 0.8.0 ignore this field. */
-  electionsOnly: boolean;
+  electionsOnly?: boolean | undefined;
 }
 
 /** The work that is stuck. */
@@ -449,9 +449,11 @@ export interface StuckWork {
   /** The error of the newest failed run, or of the first dead letter. May be empty. */
   error: string;
   /** For `work-stalled`, the kind of object: `lock`, `queue` or `partition-set`. */
-  subject: string;
+  subject?:
+    | string
+    | undefined;
   /** For `lock-blocked`, the fencing token of the holder. */
-  token: bigint;
+  token?: bigint | undefined;
 }
 
 /** Selects revisions. */
@@ -2820,7 +2822,7 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
 };
 
 function createBaseStuckRequest(): StuckRequest {
-  return { feed: Buffer.alloc(0), electionsOnly: false };
+  return { feed: Buffer.alloc(0), electionsOnly: undefined };
 }
 
 export const StuckRequest: MessageFns<StuckRequest> = {
@@ -2828,7 +2830,7 @@ export const StuckRequest: MessageFns<StuckRequest> = {
     if (message.feed.length !== 0) {
       writer.uint32(10).bytes(message.feed);
     }
-    if (message.electionsOnly !== false) {
+    if (message.electionsOnly !== undefined) {
       writer.uint32(16).bool(message.electionsOnly);
     }
     return writer;
@@ -2881,7 +2883,7 @@ export const StuckRequest: MessageFns<StuckRequest> = {
   fromPartial(object: DeepPartial<StuckRequest>): StuckRequest {
     const message = createBaseStuckRequest();
     message.feed = object.feed ?? Buffer.alloc(0);
-    message.electionsOnly = object.electionsOnly ?? false;
+    message.electionsOnly = object.electionsOnly ?? undefined;
     return message;
   },
 };
@@ -2962,8 +2964,8 @@ function createBaseStuckWork(): StuckWork {
     ageMs: 0n,
     client: "",
     error: "",
-    subject: "",
-    token: 0n,
+    subject: undefined,
+    token: undefined,
   };
 }
 
@@ -2993,10 +2995,10 @@ export const StuckWork: MessageFns<StuckWork> = {
     if (message.error !== "") {
       writer.uint32(58).string(message.error);
     }
-    if (message.subject !== "") {
+    if (message.subject !== undefined) {
       writer.uint32(66).string(message.subject);
     }
-    if (message.token !== 0n) {
+    if (message.token !== undefined) {
       if (BigInt.asIntN(64, message.token) !== message.token) {
         throw new globalThis.Error("value provided for field message.token of type int64 too large");
       }
@@ -3114,8 +3116,8 @@ export const StuckWork: MessageFns<StuckWork> = {
     message.ageMs = (object.ageMs !== undefined && object.ageMs !== null) ? BigInt(object.ageMs) : 0n;
     message.client = object.client ?? "";
     message.error = object.error ?? "";
-    message.subject = object.subject ?? "";
-    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : 0n;
+    message.subject = object.subject ?? undefined;
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : undefined;
     return message;
   },
 };

@@ -16,7 +16,7 @@ const FAILED = { kind: 'partition-failed', name: 'partitions/p', token: 2 ** 50 
 function startReports() {
   const clock = new TestClock();
   const closing = new AbortController();
-  const cluster = { state: 'connected' as ClientState, isQuorate: true, error: undefined as Error | undefined };
+  const cluster = { state: 'connected' as ClientState, isEnabled: true, error: undefined as Error | undefined };
   const requests: ReportRequest['outcomes'][] = [];
   const write = async (_service: unknown, _method: unknown, request: ReportRequest): Promise<void> => {
     requests.push(ReportRequest.decode(ReportRequest.encode(request).finish()).outcomes);
@@ -29,7 +29,7 @@ function startReports() {
     namespace: Buffer.from('shop/'),
     closed: closing.signal,
     state: () => cluster.state,
-    isQuorate: () => cluster.isQuorate,
+    isEnabled: () => cluster.isEnabled,
   });
   return { clock, closing, cluster, requests, reports };
 }
@@ -78,11 +78,11 @@ describe('WorkReports', () => {
 
   it('sends nothing to etcd, or after close', async () => {
     const { clock, closing, cluster, reports, requests } = startReports();
-    cluster.isQuorate = false;
+    cluster.isEnabled = false;
     reports.add(FAILED);
     await clock.advance(0);
     expect(requests).toEqual([]);
-    cluster.isQuorate = true;
+    cluster.isEnabled = true;
     for (const count of [1, 2]) {
       reports.add({ ...FAILED, count });
       await clock.advance(1);
