@@ -1,4 +1,5 @@
 /** Tests fencing against PostgreSQL. CI runs 30 seeds; QUORATE_FENCE_SEEDS=500 is the full run. */
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Connection, Pool, PoolConfig, Submittable } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -112,9 +113,16 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
     await register.write(7, 1);
     await register.write(7, 2);
     await register.write(9, 3);
-    const late = register.write(8, 100);
-    await expect(late).rejects.toMatchObject({ code: 'FENCED', outcome: 'notApplied', retryable: false });
+    const late = await register.write(8, 100).catch((error: unknown) => error);
+    expect(late).toMatchObject({ code: 'FENCED', outcome: 'notApplied', retryable: false });
     expect(await register.readUnclaimed()).toBe(3);
+  });
+
+  it('rejects a lower token on a pool with a query_timeout', async () => {
+    const register = await openRegister(open({ query_timeout: 60_000 }));
+    await register.write(9, 1);
+    await expect(register.write(8, 100)).rejects.toMatchObject({ code: 'FENCED' });
+    expect(await register.readUnclaimed()).toBe(1);
   });
 
   it('blocks a newer lock holder until the older one commits, so the newer one reads the committed write', async () => {
@@ -122,7 +130,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
     const claimed = createDeferred<void>();
     const older = register.increment(1, async () => {
       claimed.resolve();
-      await delay(300);
+      await expect.poll(async () => (await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rowCount).toBe(1);
     });
     await claimed.promise;
     const seen = await register.claimAndRead(2);
@@ -259,8 +267,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
     const broken = fenced(pool, { name: register.name, grant: unheld(1) }, async (tx) => {
       await tx.query('UPDATE registers SET value = 1 WHERE name = $1', [register.name]);
       const { rows } = await tx.query<{ pid: number }>('SELECT pg_backend_pid() AS pid');
-      await pool.query('SELECT pg_terminate_backend($1)', [rows[0]?.pid]);
-      await delay(100);
+      await Promise.all([once(tx, 'error'), pool.query('SELECT pg_terminate_backend($1)', [rows[0]?.pid])]);
     });
     // No COMMIT was sent, so the error is the driver's and not OUTCOME_UNKNOWN.
     await expect(broken).rejects.toMatchObject({ code: '57P01' });

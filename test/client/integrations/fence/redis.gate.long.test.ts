@@ -60,8 +60,8 @@ describe.skipIf(!requireDatabase('redis'))('a Redis write guarded by a fencing t
       await register.write(7, 1);
       await register.write(7, 2);
       await register.write(9, 3);
-      const late = register.write(8, 100);
-      await expect(late).rejects.toMatchObject({ code: 'FENCED', outcome: 'notApplied', retryable: false });
+      const late = await register.write(8, 100).catch((error: unknown) => error);
+      expect(late).toMatchObject({ code: 'FENCED', outcome: 'notApplied', retryable: false });
       expect(await register.readUnclaimed()).toBe(3);
     });
 

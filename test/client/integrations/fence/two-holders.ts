@@ -76,9 +76,9 @@ export function testNoLostUpdatesInTransactions(open: () => Promise<Transactiona
   });
 
   it('loses updates when the read comes before the transaction', async () => {
-    let lost = 0;
-    for (let seed = 1; seed <= rounds; seed += 1) lost += (await atOnce(await open(), seed, false)).lost;
-    expect(lost).toBeGreaterThan(0);
+    // The interleaving depends on real time, so the rounds continue until one loses an update.
+    let seed = 0;
+    await expect.poll(async () => (await atOnce(await open(), ++seed, false)).lost).toBeGreaterThan(0);
   });
 }
 
