@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CronRun, Term } from '../../../client/index.js';
 import { clusterCron } from '../../../client/cron-index.js';
-import { aborted, never, startWithClients, waitFor } from '../fixture.js';
+import { aborted, errorOf, never, startWithClients, waitFor } from '../fixture.js';
 import { changeAlarm } from '../fixture-internals.js';
 
 async function setUp() {
@@ -86,6 +86,29 @@ describe('lead with restart', () => {
     await expect(lead({ timeout: 1_000 })).rejects.toThrow('DEADLINE_EXCEEDED');
   });
 
+  it('rejects if the campaign after a failed term times out', async () => {
+    const { cluster, client, other, sleep, logged } = await setUp();
+    const errors: unknown[] = [];
+    const leading = client.election('e').lead(() => sleep(1_000).then(fail), { restart, timeout: 2_000 });
+    leading.catch((error: unknown) => errors.push(error));
+    await cluster.advance(500);
+    await cluster.advanceUntil(other.election('e').campaign());
+    await cluster.advance(5_000);
+    expect(errors).toMatchObject([{ code: 'DEADLINE_EXCEEDED' }]);
+    expect(logged).toEqual([expect.stringContaining('no database')]);
+  });
+
+  it.each(['its signal', 'close'])('reports an overrun and no restart after a stop by %s', async (cause) => {
+    const { cluster, client, logged } = await setUp();
+    const stop = new AbortController();
+    const options = { restart, signal: stop.signal, forceResign: true, stopTimeout: 100 };
+    const leading = client.election('e').lead(never, options);
+    await cluster.advance(500);
+    void (cause === 'close' ? client.close() : stop.abort());
+    expect(await errorOf(cluster, leading)).toMatchObject({ code: 'TERM_OVERRUN' });
+    expect(logged.join()).not.toContain('campaigns again');
+  });
+
   it('warns of a value that is no boolean', async () => {
     const { client, logged } = await setUp();
     await expect(client.election('e').lead(fail, { restart: 'always' as never })).rejects.toThrow('no database');
@@ -135,6 +158,24 @@ describe('a schedule with jobTimeout', () => {
     await cluster.recover();
     await cluster.advance(15_000);
     expect(await client.schedules.history('c')).toMatchObject([{ state: 'succeeded' }]);
+  });
+
+  it('does not count several outages that together exceed one TTL and grace period', async () => {
+    const { cluster, client } = await setUp();
+    const runs: CronRun[] = [];
+    const options = { ...OPTIONS, jobTimeout: 30_000, ttl: 5_000, outageGrace: 15_000 };
+    await client.cron('c', options, (run) => runs.push(run) === 1 && never());
+    await waitFor(cluster, () => runs.length === 1);
+    for (let outage = 0; outage < 3; outage += 1) {
+      cluster.kill('m1');
+      await cluster.advance(12_000);
+      await cluster.recover();
+      await cluster.advance(5_000);
+    }
+    await cluster.advance(10_000);
+    expect(runs[0]?.signal.aborted).toBe(false);
+    await cluster.advance(20_000);
+    expect(runs[0]?.signal.reason?.message).toContain('jobTimeout');
   });
 
   it('also ends a task of node-cron', async () => {

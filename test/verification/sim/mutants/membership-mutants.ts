@@ -24,4 +24,16 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'bootstrap trusts an outdated search for data',
+    hazard: 'An empty member bootstraps a second cluster, although a peer has just revealed the data of the first.',
+    test: { file: 'test/server/bootstrap/new-cluster.slow.test.ts', title: 'just after its search for data' },
+    replacements: [
+      {
+        file: 'bootstrap/new-cluster.ts',
+        find: '(hasListened && later.holderUrls.length === 0)',
+        replace: 'hasListened',
+      },
+    ],
+  },
 ];

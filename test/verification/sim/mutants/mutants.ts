@@ -3,12 +3,14 @@ import { CRON_MUTANTS } from './cron-mutants.js';
 import { EARLY_ELECTION_MUTANTS } from './early-election-mutants.js';
 import { DISCONNECT_MUTANTS } from './disconnect-mutants.js';
 import { FAILOVER_MUTANTS } from './failover-mutants.js';
+import { FENCE_CLIENT_MUTANTS } from './fence-client-mutants.js';
 import { FENCE_MUTANTS } from './fence-mutants.js';
 import * as FOCUS from './focus.js';
 import { FULL_STORE_MUTANTS } from './full-store-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
 import { HASH_MUTANTS } from './hash-mutants.js';
 import { HEALTH_MUTANTS } from './health-mutants.js';
+import { LASTING_WORK_MUTANTS } from './lasting-work-mutants.js';
 import { LEASE_MUTANTS } from './lease-mutants.js';
 import { LEVEL_MUTANTS } from './level-mutants.js';
 import { LOCK_MUTANTS } from './lock-mutants.js';
@@ -58,7 +60,9 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),
   ...focused(WORK_MUTANTS, FOCUS.RECIPES),
   ...focused(FENCE_MUTANTS, FOCUS.RECIPES),
+  ...focused(FENCE_CLIENT_MUTANTS, FOCUS.RECIPES),
   ...PROGRESS_MUTANTS,
+  ...focused(LASTING_WORK_MUTANTS, FOCUS.RECIPES),
   ...focused(USER_MUTANTS, FOCUS.USERS),
   ...focused(SPACE_MUTANTS, FOCUS.QUOTA),
   ...focused(FULL_STORE_MUTANTS, FOCUS.FULL_QUOTA),
