@@ -3,6 +3,7 @@
  *
  *   unit      `*.test.ts`: fast tests of single modules, and one smoke test of a cluster. Budget: one minute.
  *   slow      `*.slow.test.ts`: servers on loopback, child processes, large randomized runs, the checkers.
+ *             QUORATE_GATE=1 omits `TOOL_TESTS`.
  *   long      `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.
  *             QUORATE_GATE=1 limits the project to `*.gate.long.test.ts`.
  *   soak      The long test that saturates the machine and must lose no lease. It runs alone, after all others.
@@ -19,6 +20,21 @@ const gateTests = 'test/**/*.gate.long.test.ts';
 /** The nightly search runs every long test alone, so it needs no project for this one. */
 const soakTests = isNightly ? [] : ['test/verification/soak/soak.long.test.ts'];
 const isGate = process.env['QUORATE_GATE'] === '1';
+
+/** The slow tests whose subject is a checker or another test tool. The gate omits them, so list no test of the product. */
+const TOOL_TESTS = [
+  'test/client/*/checker',
+  'test/harness/*',
+  'test/integration/e2e/history-checks',
+  'test/repo/ci-summary',
+  'test/verification/{bench,drills}/**/*',
+  // The tests of these two models run the real state machine.
+  'test/verification/checkers/!(lease-spec|session-spec)',
+  'test/verification/programs/checks',
+  'test/verification/sim/exhaustive/{frontier,search}',
+  'test/verification/sim/runner/*',
+  'test/verification/sim/workload/faulty-watches',
+].map((stem) => `${stem}.slow.test.ts`);
 
 /** The unit and slow tests of code that depends on the Node.js release, without their suffixes. */
 const NODE_API_TESTS = [
@@ -75,7 +91,7 @@ export default defineConfig({
     hookTimeout: 120_000,
     projects: [
       { extends: true, test: { name: 'unit', include: testsWith('.test.ts'), exclude: [slowTests, longTests] } },
-      { extends: true, test: { name: 'slow', include: testsWith('.slow.test.ts') } },
+      { extends: true, test: { name: 'slow', include: testsWith('.slow.test.ts'), exclude: isGate ? TOOL_TESTS : [] } },
       {
         extends: true,
         test: { ...longOptions, name: 'long', include: [isGate ? gateTests : longTests], exclude: soakTests },

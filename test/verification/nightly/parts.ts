@@ -41,7 +41,8 @@ export const PARTS: readonly Part[] = [
   {
     name: 'properties',
     share: 6,
-    steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'slow', [])],
+    // Only the first step of a part is sure to run, and the gate omits some slow tests.
+    steps: ({ seed }) => [testStep(seed, ['unit', 'slow'], [])],
   },
   { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(seed, minutes)] },
   { name: 'programs', share: 12, steps: ({ seed, minutes }) => [programsStep(seed, minutes)] },

@@ -80,16 +80,19 @@ export function mutantStep(names: readonly string[]): Step {
   };
 }
 
+type Project = 'unit' | 'slow' | 'long' | 'grpc-js';
+
 /** Returns a step that runs test files with a new seed, at their larger exploratory sizes. */
-export function testStep(seed: number, project: 'unit' | 'slow' | 'long' | 'grpc-js', files: readonly string[]): Step {
+export function testStep(seed: number, project: Project | readonly Project[], files: readonly string[]): Step {
+  const projects = [project].flat();
+  const flags = projects.flatMap((name) => ['--project', name]);
   return {
-    name: files.length === 0 ? `all ${project} tests` : files.join(', '),
+    name: files.length === 0 ? `all ${projects.join(' and ')} tests` : files.join(', '),
     args: (report) => [
-      ...['node_modules/vitest/vitest.mjs', 'run', '--project', project, ...files],
+      ...['node_modules/vitest/vitest.mjs', 'run', ...flags, ...files],
       ...['--reporter=default', '--reporter=json', `--outputFile.json=${report}`],
     ],
-    read: (_, report) =>
-      readTests(`QUORATE_NIGHTLY=1 QUORATE_SEED=${seed} npx vitest run --project ${project}`, report),
+    read: (_, report) => readTests(`QUORATE_NIGHTLY=1 QUORATE_SEED=${seed} npx vitest run ${flags.join(' ')}`, report),
   };
 }
 

@@ -1,23 +1,13 @@
 /** Runs programs on clients with deliberate bugs, which the generator must report. */
 import { once } from 'node:events';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
-import { type Client, isLockLost, isQuorateError, put, reportProgress } from '../../../client/index.js';
-import { fenced } from '../../../client/integrations/fence/index.js';
+import type { Client } from '../../../client/index.js';
 import { testCluster, type TestProcess } from '../../../testing/index.js';
 import { compare } from './baseline.js';
 import { drawPlan } from './draw.js';
+import { ABORT, correct, planOf, STALLS } from './fixture.js';
 import { forRelease } from './options.js';
-import {
-  type Behavior,
-  CLOSERS,
-  type Fault,
-  LONG_GRACE_MS,
-  type Options,
-  type Plan,
-  type Recipe,
-  WITH_CALLBACK,
-} from './plan.js';
+import { CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan } from './plan.js';
 import type { Product } from './product.js';
 import { type Result, runPlan } from './run.js';
 import { shrink } from './shrink.js';
@@ -25,17 +15,6 @@ import { shrink } from './shrink.js';
 type Bug = (client: Client, process: TestProcess) => unknown;
 type Callback = (argument: unknown) => Promise<unknown>;
 type Run = (callback: Callback, options: Options) => Promise<unknown>;
-
-const correct: Product = {
-  version: '1.0.0',
-  testCluster,
-  fenced,
-  isLockLost,
-  isQuorateError,
-  put,
-  reportProgress,
-  LeaseDefinition,
-};
 
 function productWith(bug: Bug): Product {
   return {
@@ -127,19 +106,7 @@ const forgetsOldLeader: Bug = (client) =>
     return election;
   });
 
-const STALLS: Options = { progressTimeout: 3_000 };
 const OUTAGE: Fault = { kind: 'down', at: 3_000, ms: 15_000, target: 0 };
-const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
-
-function planOf(recipe: Recipe, behavior: Partial<Behavior> = {}, options: Options = {}, ...faults: Fault[]): Plan {
-  return {
-    seed: 1,
-    members: 1,
-    processes: 2,
-    faults,
-    services: [{ name: 's0', recipe, options, behaviors: [{ ms: 4_000, ...behavior }] }],
-  };
-}
 
 const checksOf = ({ findings }: Result): string[] => findings.map(({ check }) => check.replace(/:.*/, ''));
 
@@ -212,35 +179,6 @@ describe('the checks', () => {
   ])('report %j only for a faulty client', async (checks, bug, plan) => {
     expect(checksOf(await runPlan(correct, plan))).toEqual([]);
     expect(checksOf(await runPlan(productWith(bug), plan))).toEqual(expect.arrayContaining(checks));
-  });
-});
-
-describe('a loop that an error has left running', () => {
-  const losesNestedLock: Fault = { kind: 'path', at: 2_000, ms: 13_000, target: 0 };
-
-  it.each([
-    ['signal', false],
-    ['signal', true],
-    ['stopSignal', false],
-    ['stopSignal', true],
-  ] as const)('ends by its %s before the next term, with restart: %s', async (loop, restart) => {
-    const plan = planOf('lead', { ms: 24_000, nest: 'request', loop }, { ttl: 30_000, restart }, losesNestedLock);
-    const { findings, timeline } = await runPlan(correct, plan);
-    expect(timeline.join('\n')).toContain('campaigns again');
-    expect(findings).toEqual([]);
-  });
-});
-
-describe('a callback that hangs', () => {
-  it.each(WITH_CALLBACK)('stalls, and another process continues: %s', async (recipe) => {
-    const plan = planOf(recipe, { end: 'hang', reports: true, loop: 'signal' }, STALLS, {
-      ...ABORT,
-      kind: 'dropReply',
-      ms: 30_000,
-    });
-    const { findings, timeline } = await runPlan(correct, plan);
-    expect(timeline.join('\n')).toContain('stalls in s0');
-    expect(findings).toEqual([]);
   });
 });
 

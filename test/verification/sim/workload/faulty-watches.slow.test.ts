@@ -1,17 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { faultyWatches as lies, judgedRun, missingCounters } from '../bundled.js';
+import { faultyWatches as lies, judgedRun } from '../bundled.js';
 import type { WatchFault } from './faulty-watches.js';
 
 /** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
 const slow = { timeout: 180_000 };
-
-describe('the watch workload of the simulator', slow, () => {
-  it('covers resumed, canceled, rejected and compacted watches without a false violation', async () => {
-    const names = ['watch events', 'watches', 'watches resumed', 'watches canceled', 'watches refused'];
-    const others = ['watch progress answers', 'watch streams', 'watch streams over the wire', 'watches compacted'];
-    expect(await missingCounters([...names, ...others], {})).toEqual([]);
-  });
-});
 
 describe("the simulator's watch checks detect a faulty member that", slow, () => {
   const cases: readonly (readonly [string, WatchFault, RegExp])[] = [

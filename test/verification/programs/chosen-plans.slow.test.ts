@@ -1,0 +1,34 @@
+/** Checks the recipes with hand-written plans, for cases that few seeds draw. */
+import { describe, expect, it } from 'vitest';
+import { ABORT, correct, planOf, STALLS } from './fixture.js';
+import { type Fault, WITH_CALLBACK } from './plan.js';
+import { runPlan } from './run.js';
+
+describe('a loop that an error has left running', () => {
+  const losesNestedLock: Fault = { kind: 'path', at: 2_000, ms: 13_000, target: 0 };
+
+  it.each([
+    ['signal', false],
+    ['signal', true],
+    ['stopSignal', false],
+    ['stopSignal', true],
+  ] as const)('ends by its %s before the next term, with restart: %s', async (loop, restart) => {
+    const plan = planOf('lead', { ms: 24_000, nest: 'request', loop }, { ttl: 30_000, restart }, losesNestedLock);
+    const { findings, timeline } = await runPlan(correct, plan);
+    expect(timeline.join('\n')).toContain('campaigns again');
+    expect(findings).toEqual([]);
+  });
+});
+
+describe('a callback that hangs', () => {
+  it.each(WITH_CALLBACK)('stalls, and another process continues: %s', async (recipe) => {
+    const plan = planOf(recipe, { end: 'hang', reports: true, loop: 'signal' }, STALLS, {
+      ...ABORT,
+      kind: 'dropReply',
+      ms: 30_000,
+    });
+    const { findings, timeline } = await runPlan(correct, plan);
+    expect(timeline.join('\n')).toContain('stalls in s0');
+    expect(findings).toEqual([]);
+  });
+});

@@ -1,0 +1,36 @@
+/** The parts of hand-written plans, and the product without deliberate bugs. */
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { isLockLost, isQuorateError, put, reportProgress } from '../../../client/index.js';
+import { fenced } from '../../../client/integrations/fence/index.js';
+import { testCluster } from '../../../testing/index.js';
+import type { Behavior, Fault, Options, Plan, Recipe } from './plan.js';
+import type { Product } from './product.js';
+
+export const correct: Product = {
+  version: '1.0.0',
+  testCluster,
+  fenced,
+  isLockLost,
+  isQuorateError,
+  put,
+  reportProgress,
+  LeaseDefinition,
+};
+
+export const STALLS: Options = { progressTimeout: 3_000 };
+export const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
+
+export function planOf(
+  recipe: Recipe,
+  behavior: Partial<Behavior> = {},
+  options: Options = {},
+  ...faults: Fault[]
+): Plan {
+  return {
+    seed: 1,
+    members: 1,
+    processes: 2,
+    faults,
+    services: [{ name: 's0', recipe, options, behaviors: [{ ms: 4_000, ...behavior }] }],
+  };
+}
