@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.js';
 const WATCHDOG = 'client/recipes/runtime/watchdog.ts';
 const ABANDONED = 'client/recipes/runtime/abandoned-callbacks.ts';
 const LASTING_TEST = 'test/client/recipes/lasting-work.slow.test.ts';
+const NESTJS_TEST = 'test/client/integrations/frameworks/nestjs.slow.test.ts';
 const PROGRESS_TEST = 'test/client/recipes/progress-timeout.slow.test.ts';
 
 export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
@@ -15,7 +16,7 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stopped leader restarts',
-    hazard: '`lead` announces a new campaign, and hides that its callback still runs.',
+    hazard: 'The leader announces a new campaign, and hides that its callback still runs.',
     test: { file: LASTING_TEST, title: 'no restart after a stop' },
     replacements: [{ file: 'client/recipes/locks/lead-restart.ts', find: 'true || isStopped ||', replace: 'true ||' }],
   },
@@ -45,8 +46,8 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'progress timeout outlasts its callback',
-    hazard: 'A worker loses a partition whose function has returned.',
-    test: { file: PROGRESS_TEST, title: 'keeps a partition whose function has returned' },
+    hazard: 'A leader loses its term after its `@LeaderOnly` method has returned.',
+    test: { file: NESTJS_TEST, title: 'applies progressTimeout until the method returns' },
     replacements: [{ file: WATCHDOG, find: 'watchdog.cancel();', replace: '' }],
   },
   {
