@@ -12,6 +12,11 @@ export type LockMode = 'exclusive' | 'shared';
 export interface WebLock extends Grant {
   /** The name that was passed to `request`. */
   readonly name: string;
+  /**
+   * The client's `namespace` followed by `name`. Claim this name in a fence if several namespaces share one database. A
+   * namespace that is not UTF-8 appears in hexadecimal. Always set; optional so that older fakes compile.
+   */
+  readonly qualifiedName?: string;
   readonly mode: LockMode;
 }
 

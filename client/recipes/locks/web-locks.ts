@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { createDeferred } from '#common/deferred.js';
 import { evictionError } from '../../core/lock-loss.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
@@ -30,6 +31,7 @@ export class WebLocks {
 
   readonly #deps: WebLockDeps;
   readonly #nameKinds: NameKinds;
+  readonly #namespace: string;
   /** The grants that arrived in this iteration of the event loop. */
   readonly #arrived: { readonly token: number; readonly start: () => void }[] = [];
 
@@ -37,6 +39,9 @@ export class WebLocks {
   constructor(deps: WebLockDeps, nameKinds: NameKinds) {
     this.#deps = deps;
     this.#nameKinds = nameKinds;
+    const namespace = deps.requests.namespace ?? Buffer.alloc(0);
+    // UTF-8 would turn different invalid bytes into the same text.
+    this.#namespace = namespace.toString(isUtf8(namespace) ? 'utf8' : 'hex');
   }
 
   /**
@@ -84,7 +89,7 @@ export class WebLocks {
     const abandoned = createDeferred<never>();
     let lock: WebLock | undefined;
     const body = (grant: Grant): unknown => {
-      lock = Object.assign(grant, { name, mode });
+      lock = Object.assign(grant, { name, qualifiedName: this.#namespace + name, mode });
       return callback(lock);
     };
     const call = { keys: keysOf(spec.names), body, options, isSteal: steal, abandon: abandoned.reject };
