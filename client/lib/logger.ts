@@ -52,10 +52,15 @@ export function warnOnce(logger: Logger, key: string, message: string): void {
 
 const warnedAt = new WeakMap<object, Map<string, number>>();
 
+/** Returns true at most once a minute for each logger and `key`, which must not contain user input. */
+export function isDueThisMinute(logger: object, now: number, key: string): boolean {
+  const times = warnedAt.get(logger) ?? new Map<string, number>();
+  if (now - (times.get(key) ?? -Infinity) < MINUTE_MS) return false;
+  warnedAt.set(logger, times.set(key, now));
+  return true;
+}
+
 /** Logs `message` at most once a minute for each logger. `message` must not contain user input, but `detail` may. */
 export function warnEveryMinute(logger: Pick<Logger, 'warn'>, now: number, message: string, detail = ''): void {
-  const times = warnedAt.get(logger) ?? new Map<string, number>();
-  if (now - (times.get(message) ?? -Infinity) < MINUTE_MS) return;
-  warnedAt.set(logger, times.set(message, now));
-  logger.warn(detail === '' ? message : `${message}: ${detail}`);
+  if (isDueThisMinute(logger, now, message)) logger.warn(detail === '' ? message : `${message}: ${detail}`);
 }

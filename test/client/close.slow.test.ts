@@ -131,6 +131,7 @@ const grant: Rows<Grant> = {
   whenHeld: nothing,
   finish: nothing,
   releaseThrough: null,
+  noteFailure: null,
   abortAfterRelease: null,
   assertHeld: nothing,
   entry: nothing,

@@ -45,9 +45,12 @@ export function assertClaim(claim: Claim): void {
 const TOKENS_BEGAN_AGAIN =
   'If no newer holder exists, the tokens began again, as after a restart of `quorate dev` without --data-dir: stop all holders, and delete the stored token (SQL table fences, Redis key fence:NAME)';
 
-export function fencedOff({ name, grant }: Claim): QuorateError {
+/** Returns the error for a stale token, with the stored `mark` if that is known. `findStaleClaim` parses the text. */
+export function fencedOff({ name, grant }: Claim, mark?: unknown): QuorateError {
+  const digits = String(mark);
+  const named = /^\d+$/.test(digits) ? `, ${digits}` : '';
   return new QuorateError('FENCED', {
-    detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token. ${TOKENS_BEGAN_AGAIN}`,
+    detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token${named}. ${TOKENS_BEGAN_AGAIN}`,
   });
 }
 

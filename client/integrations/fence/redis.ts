@@ -25,7 +25,7 @@ const COMMAND_ARGUMENTS_MAX = 7_997;
  */
 const SCRIPT = `
 local mark = redis.call('GET', KEYS[1])
-if mark and tonumber(mark) > tonumber(ARGV[1]) then return { 0 } end
+if mark and tonumber(mark) > tonumber(ARGV[1]) then return { 0, mark } end
 local function each(run)
   local place = 3
   for key = 2, #KEYS do
@@ -59,7 +59,7 @@ if not redis.acl_check_cmd or redis.acl_check_cmd('GET', ARGV[2]) then
   local mark = redis.pcall('GET', ARGV[2])
   if type(mark) == 'table' and mark.err:find('cluster') then return mark end
   if tonumber(mark) then
-    if tonumber(mark) > tonumber(ARGV[1]) then return { 0 } end
+    if tonumber(mark) > tonumber(ARGV[1]) then return { 0, mark } end
     redis.pcall('SET', ARGV[2], ARGV[1])
   end
 end`;
@@ -119,7 +119,7 @@ function repliesOf(claim: Claim, reply: unknown): readonly unknown[] {
   const [verdict, ...replies]: readonly unknown[] = reply;
   // Convert with Number, because some Redis clients are configured to return integers as strings.
   if (Number(verdict) === 1) return replies;
-  if (Number(verdict) === 0) throw fencedOff(claim);
+  if (Number(verdict) === 0) throw fencedOff(claim, replies[0]);
   throw invalidArgument(
     `${String(replies[0])} has several keys, and this client puts its prefix before the first one only`,
   );

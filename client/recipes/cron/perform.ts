@@ -168,6 +168,7 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
     return { state: 'missed' };
   }
   if (run.fate !== 'done') {
+    grant.noteFailure(run.error);
     warn(args, attempt, 'the job failed', run.error);
     return { ...ended('failed'), error: firstLine(run.error) };
   }

@@ -13,6 +13,7 @@ import { defineHolder } from '../../core/holder.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
+import { findStaleClaim, reportStaleClaim, type StaleClaim } from '../../core/stale-claim.js';
 import { grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -105,6 +106,8 @@ export class Grant implements AsyncDisposable {
   #isProved: (() => boolean) | undefined;
   /** After a guard of one of its transactions has failed, the lock is not cached, and its lease proves nothing. */
   #wasFenced = false;
+  /** The claim with which the callback has failed. Only the cluster's response to the release shows whether it was stale. */
+  #staleClaim: StaleClaim | undefined;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
@@ -298,6 +301,11 @@ export class Grant implements AsyncDisposable {
    */
   forfeit(detail: string): void {
     this.#on('forfeit', detail);
+  }
+
+  /** @internal @hidden Records the error of the callback, before the release. */
+  noteFailure(error: unknown): void {
+    if (this.#isHeld) this.#staleClaim = findStaleClaim(error, this.token);
   }
 
   /** @internal @hidden Whether the holder still has the lock, so that `forfeit` has an effect. */
@@ -498,7 +506,8 @@ export class Grant implements AsyncDisposable {
     this.#isProved = this.#lease.proveAlive();
     // A handover can fail, and then the holder continues.
     if (to === '') this.#setDelay(0);
-    const mayCache = to === '' && state === 'held' && transition(this.#fate, 'cache') !== undefined && this.#hasProof;
+    const isUndoubted = state === 'held' && this.#staleClaim === undefined;
+    const mayCache = to === '' && isUndoubted && transition(this.#fate, 'cache') !== undefined && this.#hasProof;
     const isTakenOver =
       mayCache && (keep?.(this.#args) === true || this.#background?.tryStart(this.label, attempt, use));
     this.#on(isTakenOver === true ? 'cache' : 'release');
@@ -507,6 +516,7 @@ export class Grant implements AsyncDisposable {
     try {
       const wasHeld = await release(deps, attempt, use, options, to);
       this.#on(wasHeld ? 'confirmed' : 'absent');
+      if (wasHeld && this.#staleClaim !== undefined) reportStaleClaim(deps, `the lock ${this.label}`, this.#staleClaim);
       return wasHeld;
     } catch (error) {
       const isRefused = isQuorateError(error, 'GRANT_NOT_FOUND');

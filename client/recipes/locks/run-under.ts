@@ -188,6 +188,7 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
         // After a loss, the call may have rejected without waiting for the callback.
         if (abandon !== undefined && grant.state === 'lost')
           reportLateError(deps.logger, `a former holder of ${grant.label}`, error);
+        grant.noteFailure(error);
         loss = await grant.leave(timeoutMs).catch(() => undefined);
         throw withOrigin(withUnknownOutcome(error), originOf(loss));
       }
