@@ -34,6 +34,7 @@ const CREATE =
  */
 const TAKE = 'INSERT INTO fences (name, token) VALUES (?, 0) ON DUPLICATE KEY UPDATE token = IF(token <= ?, 0, token)';
 const RAISE = 'UPDATE fences SET token = ? WHERE name = ? AND token = 0';
+const READ_MARK = 'SELECT token FROM fences WHERE name = ?';
 
 /** MySQL's ER_SP_DOES_NOT_EXIST, returned for an unknown savepoint. */
 const SAVEPOINT_NOT_FOUND = 1305;
@@ -81,6 +82,11 @@ export class MysqlTransaction implements SqlTransaction {
     if ((result as { readonly affectedRows: number }).affectedRows !== 1) return false;
     await this.#connection.query({ sql: 'SAVEPOINT quorate_fence' });
     return true;
+  }
+
+  async readMark(name: string): Promise<unknown> {
+    const [rows] = await this.#connection.query({ sql: READ_MARK, values: [Buffer.from(name)], rowsAsArray: true });
+    return (rows as readonly (readonly unknown[])[])[0]?.[0];
   }
 
   /** Throws if the savepoint set by `claim` is gone: DDL committed the transaction, or a deadlock rolled it back. */

@@ -110,9 +110,9 @@ export class EvictingTransaction extends PgTransaction {
 
   override async rollback(): Promise<void> {
     if (!this.#isPublished) return super.rollback();
-    this.#isPublished = false;
     // A failed transaction accepts EXIT only after it has returned to a savepoint.
     await this.#connection.query(`ROLLBACK TO SAVEPOINT quorate_fence; ${EXIT}; ROLLBACK`);
+    this.#isPublished = false;
   }
 
   async #evict(name: string, token: number, pid: number, asLoginRole = false): Promise<boolean> {

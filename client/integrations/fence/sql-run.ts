@@ -17,6 +17,11 @@ const CONFLICTS_MAX = 1_000;
 
 /** The timeout of a ROLLBACK, which would wait forever behind a cursor that the callback left open. */
 const ROLLBACK_MS = 5_000;
+/** The timeout of a ROLLBACK after the statement before it was canceled. */
+const CANCELED_ROLLBACK_MS = 2_000;
+
+/** How long a claim may still run after the loss of its grant. Only a blocked claim is worth a cancel request. */
+const CANCEL_AFTER_MS = 250;
 
 /** ER_CHECKREAD, MariaDB's serialization conflict since 11.6. It has no SQLSTATE of its own. */
 const RECORD_CHANGED = 1020;
@@ -44,7 +49,9 @@ export class SqlRun {
     try {
       const timer = this.#deps.clock.setTimer(() => this.#warnOfWait(), WARN_AFTER_MS, { unref: true });
       const beginning = this.#begin();
-      await this.#loss.race(beginning, () => this.#abandonAfter(beginning)).finally(() => timer.cancel());
+      await this.#loss
+        .race(beginning, () => void this.#abandonAfter(beginning).catch(ignore))
+        .finally(() => timer.cancel());
       this.#throwIfLost();
       result = await lend(connection, body, this.#loss, (isConfined) => void this.#abort(isConfined));
       this.#throwIfLost();
@@ -77,8 +84,8 @@ export class SqlRun {
       await transaction.begin();
       this.#throwIfLost();
       try {
-        if (!(await transaction.claim(name, grant.token))) throw fencedOff(this.#claim);
-        return;
+        if (await transaction.claim(name, grant.token)) return;
+        throw fencedOff(this.#claim, await transaction.readMark(name).catch(ignore));
       } catch (error) {
         this.#throwIfLost();
         if (await transaction.unblock?.(error, name, grant.token)) continue;
@@ -89,15 +96,20 @@ export class SqlRun {
   }
 
   /**
-   * Keeps the connection checked out until its claim has ended. The database keeps a blocked session even after a
-   * disconnect, so a replacement would exceed the size of the pool.
+   * Cancels a blocked claim, and keeps the connection checked out until the claim has ended. The database keeps a blocked
+   * session even after a disconnect, so a replacement would exceed the size of the pool.
    */
-  #abandonAfter(beginning: Promise<void>): void {
+  async #abandonAfter(beginning: Promise<void>): Promise<void> {
+    const transaction = this.#transaction;
     this.#isEnded = true;
-    beginning
-      .catch(ignore)
-      .then(() => abandon(this.#transaction))
-      .catch(ignore);
+    const ended = beginning.catch(ignore);
+    let isReusable = true;
+    await within(CANCEL_AFTER_MS, ended)
+      .catch(() => transaction.cancel?.())
+      .catch(() => (isReusable = false));
+    await ended;
+    if (isReusable) await abandon(transaction);
+    else transaction.discard();
   }
 
   /**
@@ -130,18 +142,37 @@ export class SqlRun {
 
 /** Rolls back and releases the connection. If the ROLLBACK fails, discards the connection. */
 async function abandon(transaction: SqlTransaction, cause?: unknown): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(cause), ROLLBACK_MS);
-  });
+  const rollback = transaction.rollback();
   try {
-    await Promise.race([transaction.rollback(), late]);
+    await within(ROLLBACK_MS, rollback, cause);
   } catch (error) {
-    return transaction.discard(error);
-  } finally {
-    clearTimeout(timer);
+    // An adapter may have no replacement for a closed connection.
+    const isSaved = !transaction.canClose && (await cancelAndRollBack(transaction, rollback));
+    if (!isSaved) return transaction.discard(error);
   }
   await transaction.release();
+}
+
+/** Cancels the statement that delays `rollback`. Returns whether the transaction has ended. */
+async function cancelAndRollBack(transaction: SqlTransaction, rollback: Promise<void>): Promise<boolean> {
+  try {
+    if ((await transaction.cancel?.()) !== true) return false;
+    // The driver's timeout may have dropped the first ROLLBACK, or the cancel request may have hit it.
+    const ending = rollback.catch(() => transaction.rollback());
+    await within(CANCELED_ROLLBACK_MS, ending);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Settles like `work`, or rejects with `reason` after `ms` of real time, in which the database runs. */
+function within(ms: number, work: Promise<void>, reason?: unknown): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => reject(reason), ms);
+  });
+  return Promise.race([work, late]).finally(() => clearTimeout(timer));
 }
 
 async function commit(transaction: SqlTransaction): Promise<void> {

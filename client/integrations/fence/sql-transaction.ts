@@ -43,6 +43,13 @@ export interface SqlTransaction {
    * transaction ends, and later reads see everything that earlier holders committed.
    */
   claim(name: string, token: number): Promise<boolean>;
+  /** Returns the stored token, after `claim` has returned false. */
+  readMark(name: string): Promise<unknown>;
+  /**
+   * Cancels the running statement. Resolves with false if the driver cannot. After a rejection, the request may still hit a
+   * later statement, so the connection must be discarded.
+   */
+  cancel?(): Promise<boolean>;
   /** Handles an error of `claim`. Returns true if it has rolled back, and the caller should begin again. */
   unblock?(error: unknown, name: string, token: number): Promise<boolean>;
   /**

@@ -150,7 +150,10 @@ describe.skipIf(!requireDatabase('mariadb'))('a MySQL transaction guarded by a f
     await register.write(highest - 1, 1);
     await register.write(highest, 2);
     await register.write(highest, 3);
-    await expect(register.write(highest - 1, 4)).rejects.toMatchObject({ code: 'FENCED' });
+    await expect(register.write(highest - 1, 4)).rejects.toMatchObject({
+      code: 'FENCED',
+      detail: expect.stringContaining(`a higher token, ${highest}.`),
+    });
     expect(await register.readUnclaimed()).toBe(3);
   });
 

@@ -99,6 +99,60 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
     expect(await startHolder(pool, name, 1).finish()).toBe('committed');
   });
 
+  it.each([
+    { kind: 'late', config: {}, options: {} },
+    { kind: 'late, with evictStale', config: {}, options: { evictStale: true } },
+    { kind: 'dropped by query_timeout', config: { query_timeout: 3_000 }, options: { evictStale: true } },
+  ])("keeps a wrapper's only connection usable if the ROLLBACK is $kind", async ({ config, options }) => {
+    const only = await open(config).connect();
+    only.release();
+    const pool = { connect: async () => Object.assign(only, { release: () => undefined }) };
+    const body = async (tx: PoolClient): Promise<void> => {
+      await tx.query('INSERT INTO registers VALUES ($1, 1)', [name]);
+      await Promise.all([tx.query('SELECT pg_sleep(600)'), Promise.reject(new Error('HTTP 502'))]);
+    };
+    await expect(fenced(pool, { name, grant: unheld(1) }, body, options)).rejects.toThrow('HTTP 502');
+    expect(await startHolder(pool, name, 1).finish()).toBe('committed');
+    expect(await written()).toBe(0);
+  });
+
+  it("closes a wrapper's connection on which the callback has left a cursor open", async () => {
+    const inner = open();
+    const pool = {
+      async connect() {
+        const connection = await inner.connect();
+        const release = connection.release.bind(connection);
+        return Object.assign(connection, { release: () => release() });
+      },
+    };
+    const failing = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
+      tx.query({ submit: () => undefined, handleError: () => undefined });
+      throw new Error('HTTP 502');
+    });
+    await expect(failing).rejects.toThrow('HTTP 502');
+    expect(await startHolder(pool, name, 2).finish()).toBe('committed');
+  });
+
+  it('cancels the blocked claim of a lost lock, so that the pool can end', async () => {
+    const old = startHolder(open(), name, 1);
+    await old.entered;
+    const admin = open();
+    const pool = openPool(port(), { max: 1, application_name: name });
+    const waiting = "SELECT FROM pg_stat_activity WHERE application_name = $1 AND wait_event_type = 'Lock'";
+    const blocked = startHolder(pool, name, 2);
+    await expect.poll(async () => (await admin.query(waiting, [name])).rowCount, { timeout: 30_000 }).toBe(1);
+    blocked.lose();
+    expect(await blocked.finish()).toMatchObject(LOST);
+    await pool.end();
+    expect((await admin.query(waiting, [name])).rowCount).toBe(0);
+    expect(await old.finish()).toBe('committed');
+  });
+
+  it('names the mark in FENCED', async () => {
+    await startHolder(open(), name, 9_000_000_000_000_000).finish();
+    expect(String(await startHolder(open(), name, 2).finish())).toContain('a higher token, 9000000000000000.');
+  });
+
   it.each(['callback', 'cursor'])('lets a statement with a %s end before it closes the connection', async (kind) => {
     const { claim, lose } = losable();
     const text = 'SELECT pg_sleep(0.01) FROM generate_series(1, 20)';
