@@ -1,6 +1,4 @@
 /** Sends PostgreSQL's CancelRequest, which needs no login and no slot of the pool, and which PgBouncer forwards. */
-import type { EventEmitter } from 'node:events';
-import type { Socket } from 'node:net';
 import { hasMethod } from '../../core/argument-types.js';
 import { propertyOf } from '../../core/quorate-error.js';
 
@@ -17,11 +15,13 @@ interface Session {
 }
 
 /** The class `Connection` of `pg`, which implements the protocol on one socket. */
-interface Wire extends EventEmitter {
+interface Wire {
   readonly constructor: new (config: Pick<Wire, 'ssl' | 'sslNegotiation'>) => Wire;
-  readonly stream: Socket;
+  readonly stream: { destroy(): void };
   readonly ssl: unknown;
   readonly sslNegotiation: string | undefined;
+  on(event: 'error', listener: () => void): void;
+  once(event: 'connect' | 'sslconnect' | 'end', listener: () => void): void;
   connect(portOrPath: number | string, host?: string): void;
   requestSsl(): void;
   cancel(processID: number, secretKey: number): void;

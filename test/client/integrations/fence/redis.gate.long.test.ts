@@ -69,7 +69,10 @@ describe.skipIf(!requireDatabase('redis'))('a Redis write guarded by a fencing t
       const register = await openRegister(redis);
       await register.write(Number.MAX_SAFE_INTEGER, 1);
       const late = register.write(Number.MAX_SAFE_INTEGER - 1, 2);
-      await expect(late).rejects.toMatchObject({ code: 'FENCED' });
+      await expect(late).rejects.toMatchObject({
+        code: 'FENCED',
+        detail: expect.stringContaining(`a higher token, ${Number.MAX_SAFE_INTEGER}.`),
+      });
       await register.write(Number.MAX_SAFE_INTEGER, 3);
     });
 

@@ -84,7 +84,7 @@ describe('a stale claim', () => {
 
   it.each(Object.entries(HOLDERS))('of another lock is not logged for a %s', async (_kind, hold) => {
     const { cluster, client, error } = await start();
-    const work = vi.fn(({ token }: FencingGrant) => Promise.reject<never>(pgError(token * 10)));
+    const work = vi.fn<(grant: FencingGrant) => Promise<never>>(({ token }) => Promise.reject(pgError(token * 10)));
     hold(client, work).catch(() => undefined);
     await cluster.advance(10_000);
     expect(work).toHaveBeenCalled();
