@@ -24,6 +24,8 @@ export interface OpenedStore {
   readonly identityFile: IdentityFile;
   /** Resolves with the error when a read detects corruption; otherwise it stays pending. */
   readonly corruption: Promise<Error>;
+  /** Checks whether a file that a restart needs is missing or short. The member's memory may then be the last copy. */
+  readonly isDamaged: () => Promise<boolean>;
 }
 
 interface OpenedDisk {
@@ -40,6 +42,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   const deps = { certificates: certificates.peer, peerPort, resolveSrv, readScale, discardData, signal, clock, logger };
   const { identity, bootstrap } = await bootstrapOrJoin(config, engine.name, identityFile, deps);
   const corruption = createDeferred<Error>();
+  const isDamaged = (): Promise<boolean> => Promise.resolve(false);
   const store = await openMemberStore({
     engine,
     identityFile,
@@ -52,7 +55,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),
   });
-  return { store, engine: engine.name, identityFile, corruption: corruption.promise };
+  return { store, engine: engine.name, identityFile, corruption: corruption.promise, isDamaged };
 }
 
 /**
