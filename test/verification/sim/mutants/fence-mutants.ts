@@ -4,6 +4,10 @@ import type { Mutant } from './mutant.js';
 const CLAIMS = 'client/integrations/fence/postgres-claims.ts';
 const RECORDS = 'client/integrations/fence/postgres-records.ts';
 const TEST = 'test/client/integrations/fence/postgres-functions.gate.long.test.ts';
+const MODEL = {
+  file: 'test/client/integrations/fence/postgres-model.gate.long.test.ts',
+  title: 'agree on random steps',
+};
 
 export const FENCE_MUTANTS: readonly Mutant[] = [
   {
@@ -41,5 +45,23 @@ export const FENCE_MUTANTS: readonly Mutant[] = [
     hazard: 'New shared claims starve a successor.',
     test: { file: TEST, title: 'lacks the commit of a shared claim' },
     replacements: [{ file: CLAIMS, find: '${CHECK_ARGUMENTS}${OUTLAST_SHARED_CLAIMS}', replace: '${CHECK_ARGUMENTS}' }],
+  },
+  {
+    name: 'quorate_claim_shared bypasses the gate',
+    hazard: 'New shared claims overtake a waiting successor.',
+    test: MODEL,
+    replacements: [{ file: CLAIMS, find: 'EXIT WHEN pg_try_advisory_xact_lock_shared(gate);', replace: 'EXIT;' }],
+  },
+  {
+    name: 'quorate_maintenance resets the mark',
+    hazard: 'A former holder commits after a manual correction.',
+    test: MODEL,
+    replacements: [{ file: CLAIMS, find: 'SET token = mark.token', replace: 'SET token = 0' }],
+  },
+  {
+    name: 'the maintenance of all fences admits shared claims',
+    hazard: 'A holder overwrites a migration.',
+    test: MODEL,
+    replacements: [{ file: CLAIMS, find: 'IN EXCLUSIVE MODE;', replace: 'IN SHARE ROW EXCLUSIVE MODE;' }],
   },
 ];
