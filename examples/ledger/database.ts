@@ -13,11 +13,13 @@ export function openPool(config?: PoolConfig): Pool {
 }
 
 export async function migrate(pool: Pool): Promise<void> {
-  await pool.query(postgresFenceSql); // creates quorate_claim, quorate_guard and the table fences
+  await pool.query(postgresFenceSql); // creates the table fences and the functions quorate_*
   await pool.query(`
     CREATE TABLE accounts (id text PRIMARY KEY, balance int NOT NULL);
     CREATE TABLE deposits (id text PRIMARY KEY, amount int NOT NULL, state text);
     CREATE TABLE reports (night timestamptz PRIMARY KEY, total bigint);
-    CREATE TRIGGER fence AFTER INSERT OR UPDATE OR DELETE ON accounts
-      FOR EACH ROW EXECUTE FUNCTION quorate_guard('account/', 'id')`);
+    CREATE TRIGGER fence_old AFTER UPDATE OR DELETE ON accounts FOR EACH ROW
+      WHEN (NOT quorate_claimed('account/' || OLD.id)) EXECUTE FUNCTION quorate_reject();
+    CREATE TRIGGER fence_new AFTER INSERT OR UPDATE ON accounts FOR EACH ROW
+      WHEN (NOT quorate_claimed('account/' || NEW.id)) EXECUTE FUNCTION quorate_reject()`);
 }
