@@ -111,10 +111,13 @@ describe('explore with a tracked pool below an ORM', () => {
     expect(report).toMatchObject({ warnings: [], faultPoints: { reached: 8, tried: 8 }, failed: 4 });
   });
 
-  it('names a statement that too few seeds have not tried', async () => {
-    const { warnings } = await run(3, 'SELECT quorate_claim($1, $2)');
-    expect(warnings).toEqual([expect.stringMatching(/at the statement "[A-Z]+.*Run more seeds/)]);
-  });
+  it.each(['quorate_claim', 'quorate_claim_shared'])(
+    'names a statement that too few seeds have not tried, with %s',
+    async (claim) => {
+      const { warnings } = await run(3, `SELECT ${claim}($1, $2)`);
+      expect(warnings).toEqual([expect.stringMatching(/at the statement "[A-Z]+.*Run more seeds/)]);
+    },
+  );
 
   it('keeps the fault points of a service without a claim', async () => {
     expect((await run(5, 'SELECT 1')).faultPoints).toEqual({ reached: 2, tried: 0 });

@@ -23,7 +23,7 @@ export function withStatement(place: Place, method: string | undefined, [query]:
 }
 
 export function isClaim({ statement = '' }: Place): boolean {
-  return /\bquorate_claim\b/i.test(statement);
+  return /\bquorate_claim(_shared)?\b/i.test(statement);
 }
 
 /** Returns the place that the statement of an unknown place stands for, if there is such a statement. */
