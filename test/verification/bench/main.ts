@@ -20,7 +20,7 @@
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
- * npm run bench -- fence [--seconds 0.5] [--rounds 9]
+ * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
  * npm run bench -- expiry [--keys 1000000]
  * npm run bench -- history [--heap 512]
  * npm run bench -- crash [--only rocksdb|etcd]
@@ -268,7 +268,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);
     console.log(await runWan(rounds(1)));
   },
-  fence: async () => console.log(await runFence(schedule(0.5, 9))),
+  fence: async () => console.log(await runFence(schedule(0.5, 9), baseline)),
   testing: async () => console.log(await runTestCluster(rounds(9))),
   explore: async () => console.log(await runExploreCost(baseline)),
   async console() {
