@@ -6,6 +6,8 @@ export interface Library<Handle = unknown> {
   readonly db: Handle;
   migrate(): PromiseLike<unknown>;
   transaction(body: (tx: Handle) => Promise<unknown>): Promise<unknown>;
+  /** The method of a transaction that runs a nested one, if the library has such a method. */
+  readonly nestingMethod?: string;
   claim(tx: Handle, name: string, token: number, idleMs: number): PromiseLike<unknown>;
   add(tx: Handle, id: number, amount: number): PromiseLike<unknown>;
 }
@@ -20,6 +22,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
       db,
       migrate: () => db.execute(postgresFenceSql),
       transaction: (body) => db.transaction(body),
+      nestingMethod: 'transaction',
       claim: (tx, name, token, idleMs) => tx.execute(sql`SELECT quorate_claim(${name}, ${token}, ${idleMs})`),
       add: (tx, id, amount) =>
         tx
@@ -34,6 +37,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
       db,
       migrate: () => db.$executeRawUnsafe(postgresFenceSql),
       transaction: (body) => db.$transaction(body),
+      nestingMethod: '$transaction',
       claim: (tx, name, token, idleMs) => tx.$executeRaw`SELECT quorate_claim(${name}, ${token}, ${idleMs})`,
       add: (tx, id, increment) => tx.accounts.update({ where: { id }, data: { balance: { increment } } }),
     });
@@ -56,6 +60,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
       db,
       migrate: () => db.query(postgresFenceSql),
       transaction: (body) => db.transaction(body),
+      nestingMethod: 'transaction',
       claim: (tx, ...values) => tx.query('SELECT quorate_claim($1, $2, $3)', values),
       add: (tx, id, amount) => tx.getRepository('accounts').increment({ id }, 'balance', amount),
     });
@@ -66,6 +71,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
       db,
       migrate: () => db.unsafe(postgresFenceSql),
       transaction: (body) => db.begin(body),
+      nestingMethod: 'savepoint',
       claim: (tx, name, token, idleMs) => tx`SELECT quorate_claim(${name}, ${token}, ${idleMs})`,
       add: (tx, id, amount) => tx`UPDATE accounts SET balance = balance + ${amount} WHERE id = ${id}`,
     });
@@ -76,6 +82,7 @@ export const libraries: Record<string, () => Promise<Library>> = {
       db,
       migrate: () => db.raw(postgresFenceSql),
       transaction: (body) => db.transaction(body),
+      nestingMethod: 'transaction',
       claim: (tx, ...values) => tx.raw('SELECT quorate_claim(?, ?, ?)', values),
       add: (tx, id, amount) => tx('accounts').where({ id }).increment('balance', amount),
     });

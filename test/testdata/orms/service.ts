@@ -8,7 +8,7 @@ import { libraries } from './libraries.js';
 const DEFAULT_POOL_SIZE = 10;
 const [name, endpoint] = process.argv.slice(2);
 const ttl = Number(process.argv[4]);
-const { db, migrate, transaction, claim, add } = await libraries[name]();
+const { db, migrate, transaction, nestingMethod = '', claim, add } = await libraries[name]();
 const client = await connect(endpoint, { timeout: 60_000 });
 
 const claimed = (token: number, body: (tx: unknown) => PromiseLike<unknown>) =>
@@ -34,6 +34,12 @@ const actions: Record<string, (token: number) => PromiseLike<unknown>> = {
       await add(tx, 2, 10);
       await claim(tx, 'account/1', token, ttl).then(undefined, () => undefined);
       await add(tx, 2, 10).then(undefined, () => undefined);
+    }),
+  swallowNestedError: (token) =>
+    transaction(async (tx) => {
+      const outer = tx as Record<string, typeof transaction>;
+      await outer[nestingMethod](async (inner) => claim(inner, 'account/1', token, ttl)).catch(() => undefined);
+      await add(tx, 1, 10);
     }),
   transfer: () =>
     client.multiLock(['account/1', 'account/2']).run(({ token }) =>

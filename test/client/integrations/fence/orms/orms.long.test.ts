@@ -1,11 +1,11 @@
 /** Runs the programs of docs/guides/orms.md, and the fence in each library, from the packed package on real databases. */
 import { execFile } from 'node:child_process';
-import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { type Pool as MysqlPool, createConnection, createPool } from 'mysql2/promise';
-import type { Pool } from 'pg';
+import type { Pool, PoolClient } from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { isNightly } from '../../../../harness/seed.js';
 import { fenced, postgresFenceSql } from '../../../../../client/integrations/fence/index.js';
@@ -21,6 +21,7 @@ import { type Service, TTL_MS, startService, tsxFlags } from './service.js';
 const LIBRARIES = ['drizzle', 'prisma', 'kysely', 'typeorm', 'postgresjs', 'knex'];
 const MAX_FAILOVER_MS = TTL_MS + (isNightly ? 10_000 : 60_000);
 const EMPTY_SCHEMA = 'DROP SCHEMA public CASCADE; CREATE SCHEMA public';
+const DROP_GUARD = 'DROP TRIGGER fence_old ON accounts; DROP TRIGGER fence_new ON accounts';
 const stale = { isLockLost: true, status: 409, error: expect.stringContaining('QF001') };
 const unclaimed = { isLockLost: false, error: expect.stringContaining('QF002') };
 
@@ -52,7 +53,9 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
     await generatePrisma(project, codeBlock('prisma'));
     for (const name of sections.keys()) await write(`${name}.ts`, programOf(name));
     for (const name of LIBRARIES) await write(`${name}-setup.ts`, setupOf(name));
-    for (const file of ['libraries.ts', 'service.ts']) await copyFile(join(fixtureFolder, file), join(project, file));
+    for (const file of ['libraries.ts', 'service.ts', 'prisma-migrate.mjs']) {
+      await copyFile(join(fixtureFolder, file), join(project, file));
+    }
   }, INSTALL_TIMEOUT_MS);
   beforeEach(async () => {
     for (const sql of [EMPTY_SCHEMA, postgresFenceSql, codeBlock('sql')]) await pool.query(sql);
@@ -85,7 +88,7 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
 
     /** Lets a second process freeze in `action`, and thaws it after `service` has deposited as its successor. */
     async function overtake(action: string): Promise<{ holder: Service; outcome: unknown }> {
-      await pool.query('DROP TRIGGER fence ON accounts'); // the claim must suffice
+      await pool.query(DROP_GUARD); // the claim must suffice
       const holder = await startService(project, library, endpoint());
       onTestFinished(() => holder.stop());
       const outcome = holder.run(action);
@@ -127,6 +130,16 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
       expect(await balances()).toEqual([100, 120]);
     });
 
+    if (library !== 'kysely') {
+      it('continues after a swallowed stale claim in a nested transaction, so that only the guard stops it', async () => {
+        expect(await service.run('deposit', 2)).toBe('resolved');
+        expect(await service.run('swallowNestedError', 1)).toEqual(unclaimed);
+        await pool.query(DROP_GUARD);
+        expect(await service.run('swallowNestedError', 1)).toBe('resolved');
+        expect(await balances()).toEqual([120, 100]);
+      });
+    }
+
     it('claims two fences under a multi-lock', async () => {
       expect(await service.run('transfer')).toBe('resolved');
       expect(await balances()).toEqual([90, 110]);
@@ -159,6 +172,94 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
         expect(outcome).toEqual({ crash: expect.stringContaining("Unhandled 'error' event") });
       },
     );
+  });
+
+  describe('migrations', () => {
+    const url = () => `postgres://postgres@127.0.0.1:${postgres()}/postgres`;
+    const CLAIM = "SELECT quorate_claim('account/1', 5)";
+    const waiters = async () => (await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rowCount;
+    const untilWaiters = (count: number) => expect.poll(waiters, { timeout: 60_000 }).toBe(count);
+
+    async function openSession(): Promise<PoolClient> {
+      const session = await pool.connect();
+      onTestFinished(() => session.release(true));
+      return session;
+    }
+
+    async function migratePrisma(sql: string): Promise<unknown> {
+      await write('migration.sql', sql);
+      return run(process.execPath, 'prisma-migrate.mjs', url(), 'migration.sql');
+    }
+
+    async function migrateKnex(...migrations: string[]): Promise<unknown> {
+      await rm(join(project, 'migrations'), { recursive: true, force: true });
+      await mkdir(join(project, 'migrations'));
+      for (const [index, code] of migrations.entries()) await write(`migrations/${index}.mjs`, code);
+      const config = { client: 'pg', connection: url(), migrations: { loadExtensions: ['.mjs'] } };
+      await write('knexfile.mjs', `export default ${JSON.stringify(config)};`);
+      return run('node_modules/.bin/knex', 'migrate:latest', '--knexfile', 'knexfile.mjs');
+    }
+    const knexMigration = (sql: string) => `export const up = (db) => db.raw("${sql}"); export const down = up;`;
+    const ALTER = 'ALTER TABLE accounts ADD COLUMN notes text';
+
+    it.each([
+      ['Prisma Migrate', () => migratePrisma(codeBlock('sql', 'prisma'))],
+      ['Knex', () => migrateKnex(knexMigration(`SELECT quorate_maintenance(); ${ALTER}`), codeBlock('js', 'knex'))],
+    ])('of %s wait for a holder that has read, and lose no write', async (_tool, migrate) => {
+      const [holder, next] = [await openSession(), await openSession()];
+      await holder.query(`BEGIN; ${CLAIM}`);
+      const { balance } = (await holder.query('SELECT balance FROM accounts WHERE id = 1')).rows[0];
+      const migration = migrate();
+      await untilWaiters(1);
+      const deposit = next.query(`${CLAIM}; UPDATE accounts SET balance = balance * 2 WHERE id = 1`);
+      await untilWaiters(2);
+      await holder.query(`UPDATE accounts SET balance = ${balance + 10} WHERE id = 1; COMMIT`);
+      await Promise.all([migration, deposit]);
+      expect(await balances()).toEqual([(100 + 10 + 1_000) * 2, 1_100]);
+      expect((await pool.query('TABLE fences')).rows).toEqual([{ name: 'account/1', token: '5' }]);
+      await expect(pool.query('DELETE FROM accounts')).rejects.toMatchObject({ code: 'QF002' });
+    });
+
+    it('of Prisma Migrate are rejected without BEGIN and COMMIT', async () => {
+      const sql = codeBlock('sql', 'prisma').replaceAll(/^(BEGIN|COMMIT);$/gm, '');
+      await expect(migratePrisma(sql)).rejects.toThrow('UPDATE on accounts needs the fence');
+      expect(await balances()).toEqual([100, 100]);
+    });
+
+    it('of Knex keep claims waiting until the last one has ended', async () => {
+      const [blocker, holder] = [await openSession(), await openSession()];
+      await blocker.query('SELECT pg_advisory_lock(1)');
+      const migration = migrateKnex(codeBlock('js', 'knex'), knexMigration('SELECT pg_advisory_xact_lock(1)'));
+      await untilWaiters(1);
+      const claim = holder.query(CLAIM);
+      await untilWaiters(2);
+      await blocker.query('SELECT pg_advisory_unlock(1)');
+      await Promise.all([migration, claim]);
+      expect(await balances()).toEqual([1_100, 1_100]);
+    });
+
+    it('of Knex can deadlock with a holder if one alters the table before the maintenance', async () => {
+      const holder = await openSession();
+      await holder.query(`BEGIN; ${CLAIM}`);
+      const migration = migrateKnex(knexMigration(ALTER), codeBlock('js', 'knex')).catch(String);
+      await untilWaiters(1);
+      const read = await holder.query('TABLE accounts; COMMIT').catch(String);
+      expect(JSON.stringify([read, await migration])).toContain('deadlock detected');
+    });
+  });
+
+  it("finds the claim in the schema of Prisma's adapter only by its qualified name", async () => {
+    await pool.query(`${EMPTY_SCHEMA}; CREATE SCHEMA shop; SET LOCAL search_path = shop;
+      ${postgresFenceSql} ${codeBlock('sql')}`);
+    onTestFinished(async () => void (await pool.query('DROP SCHEMA shop CASCADE')));
+    const program = programOf('prisma').replace(/(new PrismaPg\(.*)\);/, "$1, { schema: 'shop' });");
+    await write('schema.mts', program);
+    await expect(run(process.execPath, ...tsxFlags, 'schema.mts')).rejects.toThrow(
+      /function quorate_claim.* does not exist/,
+    );
+    await write('schema.mts', program.replace('quorate_claim', 'shop.quorate_claim'));
+    await run(process.execPath, ...tsxFlags, 'schema.mts');
+    expect((await pool.query('SELECT balance FROM shop.accounts WHERE id = 1')).rows).toEqual([{ balance: 110 }]);
   });
 
   describe('drizzle-kit push', () => {
