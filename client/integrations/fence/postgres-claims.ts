@@ -63,10 +63,8 @@ const WAIT_AT_GATE = `
 /**
  * Takes the gate only if it is in use. A transaction may claim any number of fences, and holding a gate for each would fill
  * PostgreSQL's lock table. A transaction that has claimed the fence must not queue behind those that wait for it.
- * The first statement waits for `quorate_maintenance()`, during which shared claims may take the gate.
  */
 const OUTLAST_SHARED_CLAIMS = `
-    PERFORM FROM fences WHERE false FOR KEY SHARE;
     IF NOT (CASE WHEN pg_try_advisory_lock(gate) THEN pg_advisory_unlock(gate) ELSE ${isClaimed('name')} END) THEN${WAIT_AT_GATE}
     END IF;`;
 
@@ -123,9 +121,14 @@ const CLAIM_SHARED = `
       END IF;
     END LOOP;
     IF highest = token THEN
+      -- A successor that waits for the table or the row has passed the gate, so a wait for either ends with a pause.
+      BEGIN
+        LOCK TABLE fences IN ROW SHARE MODE NOWAIT;
+      EXCEPTION WHEN lock_not_available THEN
+        ${yieldAfter('LOCK TABLE fences IN ROW SHARE MODE')}
+      END;
       ${READ_MARK} FOR SHARE SKIP LOCKED;
       IF NOT FOUND THEN
-        -- A successor may wait for the same exclusive claim, and has then passed the gate.
         ${yieldAfter(`${READ_MARK} FOR SHARE`)}
         ${READ_MARK} FOR SHARE;
       END IF;

@@ -270,19 +270,6 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
       },
     );
 
-    it('queues a successor at the gate, although it has first waited for the maintenance of all fences', async () => {
-      await a.run(`BEGIN; ${MAINTAIN_ALL}`);
-      const successor = await blocked(b, `BEGIN; ${claim(1, 6)}`);
-      const open = await blocked(c, `BEGIN; ${shared(1)}`);
-      await a.run('COMMIT');
-      const waitsFor = `SELECT max(locktype) FROM pg_locks WHERE pid = ${b.pid} AND NOT granted`;
-      await expect.poll(() => observer.value(waitsFor), { timeout: 10_000 }).toBe('advisory');
-      const late = await blocked(a, `BEGIN; ${shared(1)}`);
-      expect([await open.outcome, await c.run('COMMIT'), await successor.outcome]).toEqual([DONE, DONE, DONE]);
-      await b.run('COMMIT');
-      expect(await late.outcome).toBe(STALE);
-    });
-
     it("keeps the gate before it fails a successor, so that the holder's next claim yields to the retry", async () => {
       await a.run(`BEGIN; ${shared(1)}`);
       const successor = await blocked(b, `${REPEATABLE}; ${claim(1, 6)}`);
@@ -292,14 +279,17 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
       expect(performance.now() - committedAt).toBeGreaterThanOrEqual(50); // a busy machine only adds time
     });
 
-    it('lets a shared claim that has waited for the row pause, so that a successor gets the row first', async () => {
-      await a.run(`BEGIN; ${MAINTAIN}`);
-      const late = await blocked(c, `BEGIN; ${shared(1)}`);
-      const committedAt = performance.now();
-      await a.run('COMMIT');
-      expect(await late.outcome).toBe(DONE);
-      expect(performance.now() - committedAt).toBeGreaterThanOrEqual(100);
-    });
+    it.each([MAINTAIN, MAINTAIN_ALL, claim(1)])(
+      'pauses a shared claim after %s, so that a successor goes first',
+      async (statement) => {
+        await a.run(`BEGIN; ${statement}`);
+        const late = await blocked(c, `BEGIN; ${shared(1)}`);
+        const committedAt = performance.now();
+        await a.run('COMMIT');
+        expect(await late.outcome).toBe(DONE);
+        expect(performance.now() - committedAt).toBeGreaterThanOrEqual(100);
+      },
+    );
 
     it('commits the retries of several claims that have waited for one shared claim', async () => {
       const attempt = `${REPEATABLE}; ${claim(1, 6)}; COMMIT`;
