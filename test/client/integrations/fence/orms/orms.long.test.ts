@@ -130,15 +130,17 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
       expect(await balances()).toEqual([100, 120]);
     });
 
-    if (library !== 'kysely') {
-      it('continues after a swallowed stale claim in a nested transaction, so that only the guard stops it', async () => {
+    // Kysely's transaction callback has no nested form.
+    it.each(library === 'kysely' ? [] : [library])(
+      'continues after a swallowed stale claim in a nested transaction',
+      async () => {
         expect(await service.run('deposit', 2)).toBe('resolved');
         expect(await service.run('swallowNestedError', 1)).toEqual(unclaimed);
         await pool.query(DROP_GUARD);
         expect(await service.run('swallowNestedError', 1)).toBe('resolved');
         expect(await balances()).toEqual([120, 100]);
-      });
-    }
+      },
+    );
 
     it('claims two fences under a multi-lock', async () => {
       expect(await service.run('transfer')).toBe('resolved');
