@@ -13,15 +13,19 @@ const { instance } = await WebAssembly.instantiate(code, { './schema_engine_bg.j
 bindings.__wbg_set_wasm(instance.exports);
 instance.exports.__wbindgen_start();
 
-const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaPg({ connectionString, allowExitOnIdle: true }));
+const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaPg({ connectionString }));
 const engine = await bindings.SchemaEngine.new({}, () => {}, adapter);
-const migrationFile = { path: file, content: { tag: 'ok', value: readFileSync(file, 'utf8') } };
-await engine.applyMigrations({
-  filters: { externalTables: [], externalEnums: [] },
-  migrationsList: {
-    baseDir: '.',
-    lockfile: { path: 'migration_lock.toml', content: null },
-    shadowDbInitScript: '',
-    migrationDirectories: [{ path: '1_bonus', migrationFile }],
-  },
+const migration = (path, sql) => ({
+  path,
+  migrationFile: { path: 'migration.sql', content: { tag: 'ok', value: sql } },
 });
+const migrationsList = {
+  baseDir: '.',
+  lockfile: { path: 'migration_lock.toml', content: null },
+  shadowDbInitScript: '',
+  migrationDirectories: [migration('0_baseline', ''), migration('1_change', readFileSync(file, 'utf8'))],
+};
+// Prisma Migrate refuses a database that has tables but no applied migration.
+await engine.markMigrationApplied({ migrationName: '0_baseline', migrationsList });
+await engine.applyMigrations({ migrationsList, filters: { externalTables: [], externalEnums: [] } });
+process.exit(); // the engine does not close its connection
