@@ -50,6 +50,8 @@ export interface MemberReport {
   readonly diskWaitMs?: number;
   /** The Kubernetes node that runs the member. Undefined without the variable `POD_NODE_NAME`, and up to release 0.6.0. */
   readonly nodeName?: string | undefined;
+  /** The file without which the member could not start again. Undefined if it could, and up to release 0.8.0. */
+  readonly restartProblem?: string | undefined;
   readonly dataBytes: number;
   readonly diskFreeBytes: number;
   readonly diskBytes: number;

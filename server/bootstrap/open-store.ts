@@ -4,16 +4,16 @@ import { createDeferred } from '#common/deferred.js';
 import { openThreadedBackup } from '../backup/open-backup.js';
 import type { ServerConfig } from '../config/config.js';
 import { type Clock, systemClock, yieldToEventLoop } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
-import { openDataDirectory } from '../storage/data-dir/data-directory.js';
+import { openDataDirectory, resolveLinks } from '../storage/data-dir/data-directory.js';
 import { type IdentityFile, MemoryIdentityFile, readIdentity } from '../storage/data-dir/identity.js';
-import type { DiskCalls } from '../storage/disk-calls.js';
+import { KeptIdentityFile } from '../storage/data-dir/kept-identity.js';
 import type { Engine } from '../storage/engine/engine.js';
 import { MemoryDisk } from '../storage/engine/memory-disk.js';
 import { MemoryEngine } from '../storage/engine/memory-engine.js';
 import type { MemberStore } from '../storage/member-store.js';
 import { openMemberStore } from '../storage/open-member-store.js';
+import { RestartCheck } from '../storage/restart-check.js';
 import { bootstrapOrJoin } from './bootstrap.js';
 import { warnOfNearbyData } from './nearby-data.js';
 import type { StartContext } from './start-context.js';
@@ -26,23 +26,26 @@ export interface OpenedStore {
   readonly corruption: Promise<Error>;
   /** Checks whether a file that a restart needs is missing or short. The member's memory may then be the last copy. */
   readonly isDamaged: () => Promise<boolean>;
+  /** Undefined for a member without a disk. */
+  readonly restartCheck: RestartCheck | undefined;
 }
 
 interface OpenedDisk {
   readonly engine: Engine;
   readonly identityFile: IdentityFile;
   readonly discardData: () => Promise<void>;
+  readonly restartCheck?: RestartCheck;
 }
 
 export async function openStore(config: ServerConfig, context: StartContext): Promise<OpenedStore> {
-  const { certificates, peerPort, resolveSrv, readScale, signal, clock, logger, stats, diskCalls, diskSpace } = context;
+  const { certificates, peerPort, resolveSrv, readScale, signal, clock, logger, stats, diskSpace } = context;
   const isInMemory = config.dataDir === ':memory:';
-  const disk = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
-  const { engine, identityFile, discardData } = disk;
+  const disk = isInMemory ? memoryDisk(clock) : await openDisk(config, context);
+  const { engine, identityFile, discardData, restartCheck } = disk;
   const deps = { certificates: certificates.peer, peerPort, resolveSrv, readScale, discardData, signal, clock, logger };
   const { identity, bootstrap } = await bootstrapOrJoin(config, engine.name, identityFile, deps);
   const corruption = createDeferred<Error>();
-  const isDamaged = (): Promise<boolean> => Promise.resolve(false);
+  const isDamaged = async (): Promise<boolean> => (await restartCheck?.isEngineDamaged()) === true;
   const store = await openMemberStore({
     engine,
     identityFile,
@@ -55,7 +58,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),
   });
-  return { store, engine: engine.name, identityFile, corruption: corruption.promise, isDamaged };
+  return { store, engine: engine.name, identityFile, corruption: corruption.promise, isDamaged, restartCheck };
 }
 
 /**
@@ -69,15 +72,22 @@ function memoryDisk(clock: Clock): OpenedDisk {
   };
 }
 
-async function openDisk(config: ServerConfig, logger: Logger, calls: DiskCalls): Promise<OpenedDisk> {
+async function openDisk(config: ServerConfig, context: StartContext): Promise<OpenedDisk> {
+  const { logger, clock, diskCalls: calls, configuredDataDir } = context;
   const directory = await calls.watch(openDataDirectory(config.dataDir));
   await warnOfNearbyData(directory.path, logger);
   const made = await readIdentity(directory.identityFile);
   const { engine, reason } = chooseEngine(config.storageEngine, made?.engine, thisHost());
   logger.info('storage engine', { engine, reason });
   const { identityFile: file } = directory;
-  const identityFile: IdentityFile = { read: () => file.read(), write: (text) => calls.watch(file.write(text)) };
+  const identityFile = new KeptIdentityFile({
+    read: () => file.read(),
+    write: (text) => calls.watch(file.write(text)),
+  });
   const location = directory.engineLocation(engine);
   const discardData = (): Promise<void> => rm(location, { recursive: true, force: true });
-  return { engine: createEngine(engine, location, { calls }), identityFile, discardData };
+  const opened = createEngine(engine, await resolveLinks(location), { calls });
+  const paths = { configured: configuredDataDir, resolved: await resolveLinks(directory.path) };
+  const restartCheck = new RestartCheck({ engine: opened, identityFile, paths, clock, logger });
+  return { engine: opened, identityFile, discardData, restartCheck };
 }

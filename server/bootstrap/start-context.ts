@@ -8,6 +8,8 @@ import type { DiskSpace } from './wait-for-disk.js';
 /** The objects that every step of the startup sequence receives. */
 export interface StartContext extends ProcessParts, WaitOptions {
   readonly peerPort: StartupPeerPort;
+  /** The absolute path of `--data-dir`, with its symbolic links. The member's `config` has the resolved path. */
+  readonly configuredDataDir: string;
   readonly diskSpace: DiskSpace;
   readonly readScale: ReadScale;
   readonly resolveSrv: ResolveSrv;

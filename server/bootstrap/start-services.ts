@@ -50,7 +50,7 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
 
 /** Builds the member's parts and binds its ports. The node and the background tasks wait for `startServices`. */
 export async function buildServices(
-  { store, engine }: OpenedStore,
+  { store, engine, restartCheck }: OpenedStore,
   { loaded, machine, bootstrapDisks, guard }: MemberState,
   config: ServerConfig,
   context: StartContext,
@@ -112,7 +112,9 @@ export async function buildServices(
   const member = new KvMember(node, store, clock, clusterId, { removed, heap });
   peers.follow(node, member.admin);
 
-  const parts: NodeParts = { config, clusterId, store, engine, guard, transport, transportTap, random, node, member };
+  const restartProblem = () => restartCheck?.problem;
+  const ofDisk = { store, engine, restartProblem };
+  const parts: NodeParts = { config, clusterId, ...ofDisk, guard, transport, transportTap, random, node, member };
   const maintenance = await maintenanceOf(context, parts, spaceAt);
   const { space, times, tasksEnded } = maintenance;
   let gate: InitialRoot | undefined;
@@ -121,7 +123,7 @@ export async function buildServices(
   const diagnosis = createDiagnosis(context, parts, maintenance, () => gate?.isOpen === false, failedChecks);
   const build = { version: ownVersion(), node: process.versions.node, store: engine };
   const { work, outcomes } = createWorkChecks(context, parts, times, diagnosis);
-  page.attach({ guard, node, member, space, times, work, store, transport, heartbeatMs, quotaBytes, build });
+  page.attach({ guard, node, member, space, times, work, ...ofDisk, transport, heartbeatMs, quotaBytes, build });
   const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
   const tokenSharing = createTokenSharing(context, parts);
   let clients: ClientServer;

@@ -1,4 +1,5 @@
 /** The startup sequence of a member, from top to bottom. Each step has its own file in this folder. */
+import { resolve } from 'node:path';
 import { resolveSrv } from 'node:dns/promises';
 import { OTHER_HISTORY } from '#common/member-findings.js';
 import { ownVersion } from '#common/platform/package-root.js';
@@ -16,6 +17,7 @@ import { MetricsPage } from '../metrics/metrics-page.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
 import { BootstrapPeerServer } from '../rpc/peer/describe.js';
 import { Stats } from '../stats/stats.js';
+import { resolveLinks } from '../storage/data-dir/data-directory.js';
 import { DiskCalls } from '../storage/disk-calls.js';
 import { openCertificates } from '../wiring/certificates.js';
 import { startFailure } from '../wiring/exit-mapping.js';
@@ -50,8 +52,9 @@ export interface ServerDependencies {
   readonly clock?: Clock;
 }
 
-export async function startMember(config: ServerConfig, dependencies: ServerDependencies): Promise<RunningServer> {
-  const context = await createContext(config, dependencies);
+export async function startMember(given: ServerConfig, dependencies: ServerDependencies): Promise<RunningServer> {
+  const config = await withResolvedDataDir(given);
+  const context = await createContext(config, dependencies, resolve(given.dataDir));
   const { certificates, probes, page, logger } = context;
   try {
     // Loading the data and waiting for peers can outlast a liveness probe's timeout, so the probe port opens first.
@@ -71,6 +74,13 @@ export async function startMember(config: ServerConfig, dependencies: ServerDepe
   }
 }
 
+/** Resolves symbolic links once, so that the member keeps its directory while a script replaces a link. */
+async function withResolvedDataDir(config: ServerConfig): Promise<ServerConfig> {
+  if (config.dataDir === ':memory:') return config;
+  const dataDir = await resolveLinks(config.dataDir);
+  return dataDir === resolve(config.dataDir) ? config : { ...config, dataDir };
+}
+
 /** Serves only probes and metrics until the member is stopped, because a process that exits could export no reason. */
 async function reportConflict({ message }: FatalError, config: ServerConfig, context: StartContext): Promise<never> {
   const { page, certificates, logger, signal } = context;
@@ -87,7 +97,11 @@ async function reportConflict({ message }: FatalError, config: ServerConfig, con
   }
 }
 
-async function createContext(config: ServerConfig, dependencies: ServerDependencies): Promise<StartContext> {
+async function createContext(
+  config: ServerConfig,
+  dependencies: ServerDependencies,
+  configuredDataDir: string,
+): Promise<StartContext> {
   const { logger = silentLogger, clock = systemClock, signal } = dependencies;
   const { name, dataDir } = config;
   checkEtcdData(config, logger);
@@ -114,6 +128,7 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
     stats,
     page,
     tokens,
+    configuredDataDir,
     diskCalls,
     diskSpace: new DiskSpace(dataDir, { logger, signal }),
     readScale: dependencies.readScale ?? scaleReader(name, apiAccess(process.env)),
@@ -126,6 +141,7 @@ async function startOnDisk(config: ServerConfig, context: StartContext): Promise
   try {
     if (config.dataDir !== ':memory:') await context.diskSpace.enough();
     const member = await loadMember(opened, config, context);
+    await opened.restartCheck?.keepIdentity();
     const services = await buildServices(opened, member, config, context);
     await startServices(services, config, context);
     return supervise(services, opened, context);

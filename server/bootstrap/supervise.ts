@@ -22,7 +22,7 @@ const CACHE_SAVE_MS_MAX = 1_500;
 
 export function supervise(
   { node, clients, removed, tasks, tasksEnded, scaleDown, gate, missing, guard, health, ...urls }: Services,
-  { store, corruption, identityFile }: OpenedStore,
+  { store, corruption, identityFile, restartCheck }: OpenedStore,
   { certificates, probes, page, clock, logger }: StartContext,
 ): RunningServer {
   const scrubber = new Scrubber({ store, clock, logger });
@@ -33,7 +33,7 @@ export function supervise(
   let faultRecorded: Promise<void> | undefined;
   const stop = async (graceMs: number): Promise<void> => {
     for (const task of [guard, missing, ...tasks, scrubber, health, gate]) task?.stop();
-    const saved = waitAtMost(systemClock, CACHE_SAVE_MS_MAX, tasksEnded());
+    const saved = waitAtMost(systemClock, CACHE_SAVE_MS_MAX, Promise.all([tasksEnded(), restartCheck?.stop()]));
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
     const drained = Promise.all([bounded(clock, node.handOver(), graceMs), clients.stop(graceMs), saved]);
     await Promise.all([drained, guard.ended(), recordIfRemoved(removed, drained, identityFile, logger)]);
@@ -66,6 +66,7 @@ export function supervise(
     return end(reason);
   });
   scrubber.start();
+  restartCheck?.start();
   void guard.conflict.then(({ reason, message }) => {
     logger.error(message);
     return end(reason);

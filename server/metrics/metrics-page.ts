@@ -94,6 +94,11 @@ export class MetricsPage {
     addStoreMetrics(metrics, sources);
     addOwnMetrics(metrics, sources);
     addWorkMetrics(metrics, sources);
+    metrics.gauge(
+      'quorate_restart_files_damaged',
+      '1 if a file that this member needs for a restart is missing or short.',
+      () => Number(member.restartProblem?.() !== undefined),
+    );
   }
 
   /** Wraps `health` so that every probe result is counted. */

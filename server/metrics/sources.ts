@@ -22,6 +22,8 @@ export interface MemberSources {
   readonly store: MemberStore;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   readonly guard: { readonly awaitedMembers: readonly unknown[]; readonly hasRival: boolean };
+  /** See `RestartCheck.problem`. */
+  readonly restartProblem?: () => string | undefined;
   readonly heartbeatMs: number;
   /** 0 means no quota. */
   readonly quotaBytes: number;

@@ -35,6 +35,8 @@ export interface NodeParts {
   readonly store: MemberStore;
   readonly engine: string;
   readonly guard: { warnings(): readonly string[] };
+  /** See `RestartCheck.problem`. */
+  readonly restartProblem: () => string | undefined;
   readonly transport: GrpcPeerTransport;
   readonly transportTap: TransportTap;
   readonly random: Random;

@@ -9,6 +9,7 @@ import { isReachable, leaderOf, type ClusterView } from './cluster-view.js';
 import { placementFindings } from './placement.js';
 import { resourceFindings } from './resources.js';
 import { quorumFindings } from './quorum.js';
+import { restartFindings } from './restart.js';
 import { workFindings } from './work.js';
 
 const levels: readonly Level[] = ['critical', 'warning', 'hint'];
@@ -19,6 +20,7 @@ const CONCLUDED_BY_HEADLINE = new Set(['other-cluster', 'no-leader', 'no-space']
 export function runChecks(view: ClusterView): readonly Finding[] {
   const checks = [
     clusterFindings,
+    restartFindings,
     quorumFindings,
     resourceFindings,
     loadFindings,

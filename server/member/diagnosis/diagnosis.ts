@@ -99,6 +99,7 @@ export interface MemberReport extends MemberIdentity, SpaceReport {
   /** The limited resources that are in use. Their `owner` is empty unless the requester is an administrator. */
   readonly resources: readonly ResourceUse[];
   readonly failedChecks: readonly FailedCheck[];
+  readonly restartProblem?: string | undefined;
   /** How long the current disk operation has been pending, or 0 if the disk is idle. */
   readonly diskWaitMs: number;
 }

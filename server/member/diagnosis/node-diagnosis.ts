@@ -63,6 +63,8 @@ export interface NodeDiagnosisDeps extends MemberDeps {
   /** Returns the warnings of the member's other components. */
   readonly warnings: () => readonly string[];
   readonly advisories?: () => MemberReport['advisories'];
+  /** See `RestartCheck.problem`. */
+  readonly restartProblem?: () => string | undefined;
   readonly failedChecks: () => Promise<MemberReport['failedChecks']>;
 }
 
@@ -202,6 +204,7 @@ export class NodeDiagnosis implements Diagnosis {
       warnings: this.warnings(),
       advisories: this.#deps.advisories?.() ?? [],
       failedChecks,
+      restartProblem: this.#deps.restartProblem?.(),
       diskWaitMs: this.#deps.diskCallMs(),
       compactRevision: machine.compactedRevision,
       requests: stats.calls.totals(),

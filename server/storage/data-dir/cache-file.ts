@@ -1,22 +1,25 @@
 /** A small file that a member can do without. It is replaced atomically, but not synced. */
 import { readFile } from 'node:fs/promises';
-import { replaceFile } from '#common/platform/replace-file.js';
 import type { Logger } from '../../lib/logger.js';
+import { OwnFile } from './own-file.js';
 
 export class CacheFile {
+  readonly #file: OwnFile;
   #next: string | undefined;
   #saving = Promise.resolve();
 
   /** `subject` names the content in the warning about a failed write. */
   constructor(
-    private readonly path: string,
+    path: string,
     private readonly subject: string,
     private readonly logger: Logger,
-  ) {}
+  ) {
+    this.#file = new OwnFile(path);
+  }
 
   /** Returns an empty string if the file cannot be read. */
   read(): Promise<string> {
-    return readFile(this.path, 'utf8').catch(() => '');
+    return readFile(this.#file.path, 'utf8').catch(() => '');
   }
 
   /** Never rejects. At most one write runs and one waits, however often the content changes. */
@@ -29,8 +32,8 @@ export class CacheFile {
   async #write(): Promise<void> {
     const text = this.#next ?? '';
     this.#next = undefined;
-    await replaceFile(this.path, text, { sync: false }).catch((error: unknown) =>
-      this.logger.warn(`cannot save ${this.subject}`, { error }),
-    );
+    await this.#file
+      .replace(text, { sync: false })
+      .catch((error: unknown) => this.logger.warn(`cannot save ${this.subject}`, { error }));
   }
 }

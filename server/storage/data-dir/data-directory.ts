@@ -3,8 +3,8 @@
  * engine never opens another engine's files. This module never deletes anything.
  */
 import { constants, existsSync, readFileSync } from 'node:fs';
-import { access, chmod, mkdir, readFile, stat } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { access, chmod, mkdir, readFile, realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join, resolve } from 'node:path';
 import { replaceFile } from '#common/platform/replace-file.js';
 import { EngineError, type EngineName } from '../engine/engine.js';
 import { holdsWrites } from '../engine/files/engine-files.js';
@@ -45,6 +45,15 @@ export async function openDataDirectory(
   await restrictAccess(path, changeMode, checkAccess);
   await refuseLostIdentity(path);
   return { path, identityFile: identityFileIn(path), engineLocation: (engine) => join(path, engine) };
+}
+
+/** Returns the absolute path without symbolic links. The part of the path that does not exist yet stays as it is. */
+export async function resolveLinks(path: string): Promise<string> {
+  const absolute = resolve(path);
+  return realpath(absolute).catch(async () => {
+    const parent = dirname(absolute);
+    return parent === absolute ? absolute : join(await resolveLinks(parent), basename(absolute));
+  });
 }
 
 /** Returns the identity file of a directory, without the checks of `openDataDirectory`. */

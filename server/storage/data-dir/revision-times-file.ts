@@ -6,9 +6,9 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { replaceFile } from '#common/platform/replace-file.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
+import { OwnFile } from './own-file.js';
 
 const FILE_NAME = 'revision-times';
 const SAVED_LINE = /^saved (\d{1,15})\n/m;
@@ -26,7 +26,7 @@ export class RevisionTimesFile {
 
   private constructor(
     readonly loaded: readonly RevisionTime[],
-    private readonly path: string,
+    private readonly file: OwnFile,
     private readonly heading: string,
     private readonly logger: Logger,
     private readonly clock: Pick<Clock, 'wallTime'>,
@@ -45,7 +45,7 @@ export class RevisionTimesFile {
     const savedAt = Number((SAVED_LINE.exec(text) ?? lines.at(-1))?.[1]);
     const samples = lines.map(([, ms, revision]) => ({ ageMs: savedAt - Number(ms), revision: Number(revision) }));
     const isValid = text.startsWith(heading) && samples.every((sample, at) => follows(sample, samples[at - 1]));
-    return new RevisionTimesFile(isValid ? samples : [], path, heading, logger, clock);
+    return new RevisionTimesFile(isValid ? samples : [], new OwnFile(path), heading, logger, clock);
   }
 
   /** Starts to replace the file, unless the previous write is still in progress. */
@@ -64,7 +64,7 @@ export class RevisionTimesFile {
 
   async #write(text: string): Promise<void> {
     try {
-      await replaceFile(this.path, text);
+      await this.file.replace(text, { sync: true });
       this.#hasFailed = false;
     } catch (error) {
       if (!this.#hasFailed) this.logger.warn('cannot save the times of the revisions', { error });

@@ -45,6 +45,7 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
     const options = { ...OPEN_OPTIONS, writeBufferSize: WRITE_BUFFER_BYTES, maxFileSize: TABLE_FILE_BYTES };
     await translated(database.open(options));
     this.opened = database;
+    this.files.onOpened();
   }
 
   async close(): Promise<void> {
@@ -53,6 +54,7 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
   }
 
   async write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void> {
+    this.files.beforeWrite(sync);
     const operations = this.files.operationsOf(batches, repeated);
     const isSmall = isOneSlice(operations, bytesOfOp);
     const written = isSmall ? this.database._batch(operations, { sync }) : this.#writeLarge(operations, sync);
@@ -73,7 +75,8 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
     return this.files.iterate({ gte, lt }, pinned);
   }
 
-  compactRange({ gte, lt }: KeyRange): Promise<void> {
+  async compactRange({ gte, lt }: KeyRange): Promise<void> {
+    this.files.assertInPlace();
     return translated(this.database.compactRange(gte, lt));
   }
 

@@ -6,7 +6,10 @@
 import type { Engine, EngineIterator, EngineOp, KeyRange } from './engine.js';
 
 export interface EngineBinding
-  extends Pick<Engine, 'name' | 'open' | 'compactRange' | 'allocatedBytes' | 'checkFiles'> {
+  extends Pick<
+    Engine,
+    'name' | 'open' | 'compactRange' | 'allocatedBytes' | 'checkFiles' | 'findDamage' | 'repairFiles'
+  > {
   /** The directory of the database files, if there is one. */
   readonly location?: string;
   /** Called once, after all calls have settled and all iterators are closed. */

@@ -68,6 +68,13 @@ export interface Engine {
   allocatedBytes(): Promise<number>;
   /** Scrubs the open database: verifies the checksums of its table files, and rejects with CORRUPTION on a mismatch. */
   checkFiles(pause: Pause): Promise<void>;
+  /**
+   * Describes a file that the next `open` needs, and that is missing or short. Rejects with CORRUPTION if the directory or
+   * the WAL is gone. An engine without files lacks this method and the next.
+   */
+  findDamage?(): Promise<string | undefined>;
+  /** Rewrites a missing or empty file whose content is certain, and returns its path. */
+  repairFiles?(): Promise<string | undefined>;
 }
 
 export type Pair = readonly [key: Buffer, value: Buffer];

@@ -32,6 +32,14 @@ export class FileBinding<Database> {
     return this.files.scrub(pause);
   }
 
+  findDamage(): Promise<string | undefined> {
+    return this.files.findDamage();
+  }
+
+  repairFiles(): Promise<string | undefined> {
+    return this.files.repair();
+  }
+
   protected get database(): Database {
     if (this.opened === undefined) throw new EngineError('CLOSED', 'the database is not open');
     return this.opened;

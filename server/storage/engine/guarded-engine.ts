@@ -120,6 +120,16 @@ export class GuardedEngine implements Engine {
     return this.#track(this.#binding.checkFiles(pause));
   }
 
+  async findDamage(): Promise<string | undefined> {
+    this.#assertOpen('findDamage');
+    return this.#track(Promise.resolve(this.#binding.findDamage?.()));
+  }
+
+  async repairFiles(): Promise<string | undefined> {
+    this.#assertOpen('repairFiles');
+    return this.#track(Promise.resolve(this.#binding.repairFiles?.()));
+  }
+
   async #close(): Promise<void> {
     const wasNew = this.#status === 'new';
     this.#status = 'closed';

@@ -44,15 +44,18 @@ class RocksdbBinding extends FileBinding<Database> implements EngineBinding {
     const database = rocksdb(this.location);
     await call<void>((done) => database.open({ ...OPEN_OPTIONS, writeBufferSize: this.#bufferBytes }, done));
     this.opened = database;
+    this.files.onOpened();
   }
 
   async close(): Promise<void> {
     // After a disk-full error, RocksDB's close waits for free space, which would keep the process from exiting.
-    if (!this.#hasFoundDiskFull) await call<void>((done) => this.database.close(done));
+    // It also deletes the files that it does not know, which in another directory are the data of that directory.
+    if (!this.#hasFoundDiskFull && !this.files.isReplaced) await call<void>((done) => this.database.close(done));
     this.files.close();
   }
 
   async write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void> {
+    this.files.beforeWrite(sync);
     // A chained batch costs half as much as an array of operations, whose objects the binding would have to inspect.
     const batch = this.database.batch();
     const operations = this.files.operationsOf(batches, repeated);
@@ -80,6 +83,7 @@ class RocksdbBinding extends FileBinding<Database> implements EngineBinding {
   }
 
   async compactRange({ gte, lt }: KeyRange): Promise<void> {
+    this.files.assertInPlace();
     await call<void>((done) => this.database.compactRange(gte, lt, done));
   }
 }

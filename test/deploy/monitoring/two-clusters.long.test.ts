@@ -5,6 +5,7 @@ import { runRuleTest } from './rule-test.js';
 it.runIf(requirePeer('promtool')).each([
   ['quorate_cluster_provisional', 'QuorateClusterProvisional', '6m'],
   ['quorate_cluster_conflict', 'QuorateClusterConflict', '1m'],
+  ['quorate_restart_files_damaged', 'QuorateMemberCannotRestart', '1m'],
 ])(
   'when a member sets the metric %s to 1, the alert %s fires for only that member within %s',
   async (metric, alert, time) => {

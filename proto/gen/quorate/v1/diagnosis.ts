@@ -164,7 +164,11 @@ export interface LookResponse {
   /** Risks in a setup that works. Unlike `warnings`, they do not fail `doctor --strict`. Empty from releases up to 0.6.0. */
   advisories: Advisory[];
   /** The Kubernetes node that runs the member. Absent without the variable POD_NODE_NAME, and from releases up to 0.6.0. */
-  nodeName?: string | undefined;
+  nodeName?:
+    | string
+    | undefined;
+  /** The file without which the member could not start again. Absent if it could, and from releases up to 0.8.0. */
+  restartProblem?: string | undefined;
 }
 
 /** A risk that a member has found in its own setup. */
@@ -619,6 +623,7 @@ function createBaseLookResponse(): LookResponse {
     loginWaits: undefined,
     advisories: [],
     nodeName: undefined,
+    restartProblem: undefined,
   };
 }
 
@@ -815,6 +820,9 @@ export const LookResponse: MessageFns<LookResponse> = {
     }
     if (message.nodeName !== undefined) {
       writer.uint32(378).string(message.nodeName);
+    }
+    if (message.restartProblem !== undefined) {
+      writer.uint32(386).string(message.restartProblem);
     }
     return writer;
   },
@@ -1184,6 +1192,14 @@ export const LookResponse: MessageFns<LookResponse> = {
             message.nodeName = reader.string();
             continue;
           }
+          case 48: {
+            if (tag !== 386) {
+              break;
+            }
+
+            message.restartProblem = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1279,6 +1295,7 @@ export const LookResponse: MessageFns<LookResponse> = {
       : undefined;
     message.advisories = object.advisories?.map((e) => Advisory.fromPartial(e)) || [];
     message.nodeName = object.nodeName ?? undefined;
+    message.restartProblem = object.restartProblem ?? undefined;
     return message;
   },
 };

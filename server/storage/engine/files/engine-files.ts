@@ -11,6 +11,7 @@ import { corruptFile, corruptionError } from './corruption.js';
 import { EngineFolder, type FolderNames } from './engine-folder.js';
 import { FreshTables } from './fresh-tables.js';
 import { LiveWal } from './live-wal.js';
+import { RestartFiles } from './restart-files.js';
 import { WalSequence, repeatedOp } from './wal-sequence.js';
 import type { Table, TornTail } from './manifest.js';
 import { readSyncMark, SyncMark } from './sync-mark.js';
@@ -27,13 +28,17 @@ export class EngineFiles {
   #synced = 0;
   readonly #mark: SyncMark;
   readonly #wal: LiveWal;
+  readonly #restartFiles: RestartFiles;
   readonly #tables: FreshTables;
+  /** Whether the last write was synced. */
+  #wasSynced = false;
 
   /** `folder` is the engine's directory, which must exist. `loadedValue` decodes a value as the engine stores it. */
   constructor(folder: string, loadedValue: (stored: Buffer) => Buffer = (stored) => stored) {
     this.#folder = new EngineFolder(folder);
     this.#mark = new SyncMark(folder);
     this.#wal = new LiveWal(this.#folder, this.#mark);
+    this.#restartFiles = new RestartFiles(this.#folder, this.#wal);
     this.#tables = new FreshTables(() => this.#listTables(), loadedValue);
   }
 
@@ -57,9 +62,48 @@ export class EngineFiles {
     await truncate(path, at);
   }
 
-  /** Verifies the table files of the open engine. The WAL need only exist: it is read and verified at startup. */
+  /** Call it when the engine has opened its files. */
+  onOpened(): void {
+    this.#wal.open();
+  }
+
+  /** Whether the engine's path now leads to files that are not its own. */
+  get isReplaced(): boolean {
+    return this.#wal.isDirectoryReplaced;
+  }
+
+  /** Throws CORRUPTION if the directory or the WAL is gone. Call it before anything that can make the engine create files. */
+  assertInPlace(): void {
+    this.#wal.check();
+  }
+
+  /** Like `assertInPlace`. An unsynced write directly after a synced one skips the check, which halves its cost. */
+  beforeWrite(isSynced: boolean): void {
+    if (isSynced || !this.#wasSynced) this.#wal.check();
+    this.#wasSynced = isSynced;
+  }
+
+  /** See `Engine.findDamage`. */
+  async findDamage(): Promise<string | undefined> {
+    this.#wal.check();
+    return this.#restartFiles.findDamage(this.#synced);
+  }
+
+  /** See `Engine.repairFiles`. */
+  async repair(): Promise<string | undefined> {
+    this.#wal.check();
+    return this.#restartFiles.repair();
+  }
+
+  /** Verifies the table files of the open engine. A missing or short file is left to `findDamage`, and ends no member. */
   async scrub(pause: Pause): Promise<void> {
-    await this.#wal.check();
+    this.#wal.check();
+    await this.#scrubTables(pause).catch(async (error: unknown) => {
+      if ((await this.findDamage()) === undefined) throw error;
+    });
+  }
+
+  async #scrubTables(pause: Pause): Promise<void> {
     const tables = (await this.#folder.readLiveManifest())?.tables ?? [];
     const names = await this.#folder.names();
     for (const table of tables) {
@@ -101,7 +145,6 @@ export class EngineFiles {
     if (!isSynced) return;
     this.#synced = this.#operations;
     this.#mark.set({ operation: this.#synced, isLast: false });
-    await this.#wal.check();
   }
 
   /**
@@ -114,6 +157,7 @@ export class EngineFiles {
 
   close(): void {
     this.#mark.close();
+    this.#wal.close();
   }
 
   #markFailedWrite(): void {

@@ -1,4 +1,5 @@
 /** Lists the files in an engine's directory and matches them with its manifest. */
+import { readdirSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists, isMissing } from '../../files.js';
@@ -25,8 +26,11 @@ export class EngineFolder {
 
   /** Lists the WAL and table files. Rejects if the directory does not exist. */
   async names(): Promise<FolderNames> {
-    const names = await readdir(this.path);
-    return { logs: numbered(names, LOG), tables: numbered(names, TABLE) };
+    return classify(await readdir(this.path));
+  }
+
+  namesSync(): FolderNames {
+    return classify(readdirSync(this.path));
   }
 
   /** Reads the current manifest, or returns undefined if CURRENT is missing. Rejects with CORRUPTION. */
@@ -67,6 +71,10 @@ export class EngineFolder {
     const replayed = [...logs].filter(([number]) => number >= firstWal).sort(([a], [b]) => a - b);
     return replayed.map(([, name]) => join(this.path, name));
   }
+}
+
+function classify(names: readonly string[]): FolderNames {
+  return { logs: numbered(names, LOG), tables: numbered(names, TABLE) };
 }
 
 function numbered(names: readonly string[], pattern: RegExp): Map<number, string> {

@@ -1,58 +1,86 @@
 /**
  * Detects that the WAL of an open engine is no longer in its directory. The engine cannot notice that: writes and fsyncs
- * to a deleted file succeed, and the data is gone at the next start.
+ * to a deleted file succeed, and the data is gone at the next start. It also creates and deletes files by their path, and
+ * so destroys the data in a directory that has replaced its own.
  */
-import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isMissing } from '../../files.js';
+import { isMissing, systemErrorCode } from '../../files.js';
 import { corruptionError } from './corruption.js';
 import type { EngineFolder } from './engine-folder.js';
+import { HeldPath } from './held-path.js';
 import type { SyncMark } from './sync-mark.js';
 
 /** A listing of the directory can miss the WAL while the engine rotates it, so one listing proves nothing. */
 const LISTINGS_MAX = 3;
 
 export class LiveWal {
+  /** The number of the last WAL that another program has truncated or replaced. */
+  damagedNumber: number | undefined;
   readonly #folder: EngineFolder;
   readonly #mark: SyncMark;
-  #known: { readonly number: number; readonly path: string; readonly inode: number } | undefined;
+  #directory: HeldPath | undefined;
+  #known: { readonly number: number; readonly file: HeldPath; size: number } | undefined;
 
   constructor(folder: EngineFolder, mark: SyncMark) {
     this.#folder = folder;
     this.#mark = mark;
   }
 
+  /** Whether the engine's path now leads to another directory, or to the files of another engine. */
+  get isDirectoryReplaced(): boolean {
+    return this.#directory?.find() === 'replaced' || this.#mark.isReplaced();
+  }
+
+  /** Remembers the directory and the WAL of an engine that has just been opened. */
+  open(): void {
+    this.#directory = new HeldPath(this.#folder.path);
+    this.check();
+  }
+
   /**
-   * Rejects with CORRUPTION if the WAL is gone. Usually it costs one `stat`, which is synchronous because the thread
-   * pool would take longer. Other errors, such as a lack of file descriptors, do not prove a loss and are ignored.
+   * Throws CORRUPTION if the WAL is gone. Usually it costs one `stat`, which is synchronous because the thread pool would
+   * take longer. Other errors, such as a lack of file descriptors, do not prove a loss and are ignored.
    */
-  async check(): Promise<void> {
+  check(): void {
     for (let listings = 0; listings < LISTINGS_MAX; listings += 1) {
       try {
-        if (this.#isInPlace() || (await this.#findSuccessor())) return;
+        if (this.#isInPlace()) return;
+        if (!this.isDirectoryReplaced && this.#followNewest()) return;
       } catch (error: unknown) {
-        if (!isMissing(error)) return;
+        if (!isMissing(error) && systemErrorCode(error) !== 'ENOTDIR') return;
       }
     }
     throw corruptionError(`the files in ${this.#folder.path} were deleted, moved or replaced while in use`);
   }
 
+  close(): void {
+    this.#known?.file.close();
+    this.#directory?.close();
+    this.#known = undefined;
+    this.#directory = undefined;
+  }
+
   #isInPlace(): boolean {
-    if (this.#known === undefined) return false;
-    const found = statSync(this.#known.path, { throwIfNoEntry: false });
-    // Some file systems renumber their inodes, so an open file must confirm a replacement.
-    return found !== undefined && (found.ino === this.#known.inode || !this.#mark.isReplaced());
+    const known = this.#known;
+    const size = known?.file.find();
+    if (known === undefined || typeof size !== 'number') return false;
+    if (size < known.size) this.damagedNumber = known.number;
+    known.size = size;
+    return true;
   }
 
   /** The engine itself deletes a WAL only after it has created one with a higher number. */
-  async #findSuccessor(): Promise<boolean> {
+  #followNewest(): boolean {
     const previous = this.#known?.number ?? -1;
-    const { logs } = await this.#folder.names();
+    const { logs } = this.#folder.namesSync();
     const number = [...logs.keys()].reduce((a, b) => Math.max(a, b), previous);
     const name = logs.get(number);
-    if (name === undefined || number <= previous) return false;
-    const path = join(this.#folder.path, name);
-    this.#known = { number, path, inode: statSync(path).ino };
+    if (name === undefined) return false;
+    const file = new HeldPath(join(this.#folder.path, name));
+    // Another file has the name of the WAL, as after a rotation by logrotate.
+    if (number === previous) this.damagedNumber = number;
+    this.#known?.file.close();
+    this.#known = { number, file, size: 0 };
     return true;
   }
 }

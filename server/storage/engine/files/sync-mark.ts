@@ -50,9 +50,11 @@ export class SyncMark {
     if (isFirst) fdatasyncSync(this.#descriptor);
   }
 
-  /** Returns whether the path now leads to another file than the open one. Throws if it leads to none. */
+  /** Returns whether the path now leads to another file than the open one. A deleted file is not replaced. */
   isReplaced(): boolean {
-    return this.#descriptor !== undefined && statSync(this.#path).ino !== fstatSync(this.#descriptor).ino;
+    if (this.#descriptor === undefined) return false;
+    const found = statSync(this.#path, { bigint: true, throwIfNoEntry: false });
+    return found !== undefined && found.ino !== fstatSync(this.#descriptor, { bigint: true }).ino;
   }
 
   close(): void {

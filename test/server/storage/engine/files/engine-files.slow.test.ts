@@ -219,7 +219,8 @@ describe.each(ENGINES)('the database files of %s', (name) => {
       await writeFile(table, bytes);
       await checked(engine);
       await rm(table);
-      expect((await failureOf(checked(engine))).message).toMatch(/the table file \d+ is missing/);
+      await checked(engine);
+      expect(await engine.findDamage?.()).toMatch(/the table file \d+ is missing/);
       await writeFile(table, bytes);
     });
   });

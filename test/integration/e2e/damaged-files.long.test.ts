@@ -1,0 +1,155 @@
+/** Damages the data directory of a running member in the ways of cleanup jobs and late mounts, on both engines. */
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, it } from 'vitest';
+import { type Client, connect } from '../../../client/index.js';
+import { silentLogger } from '../../../client/lib/logger.js';
+import { runCtl } from '../../ctl/fake-host.js';
+import { quorateMain, requirePeer, untilServing } from '../../harness/etcd.js';
+import { freePort } from '../../harness/ports.js';
+import { type RunningProcess, startProcess } from '../../harness/process.js';
+import { needsRocksdb } from '../../harness/rocksdb.js';
+
+const root = fs.mkdtempSync(join(tmpdir(), 'quorate-damaged-'));
+const processes: RunningProcess[] = [];
+afterAll(async () => {
+  await Promise.all(processes.map((one) => one.stop()));
+  fs.rmSync(root, { recursive: true, force: true });
+});
+
+/** The expected end after each kind of file is deleted, and after it is emptied. */
+const ENDS: readonly [file: RegExp, deleted: End, emptied: End][] = [
+  [/^identity\.json$/, 'rewritten', 'rewritten'],
+  [/\/CURRENT$/, 'rewritten', 'rewritten'],
+  [/\/MANIFEST-\d+$/, 'reported', 'reported'],
+  [/\/\d+\.(ldb|sst)$/, 'reported', 'reported'],
+  [/\/\d+\.log$/, 'exits', 'reported'],
+  // All other files at once.
+  [/^(?!identity\.json$|.*\/(CURRENT|MANIFEST-\d+|\d+\.(ldb|sst|log))$)/, 'harmless', 'harmless'],
+];
+type End = 'rewritten' | 'reported' | 'exits' | 'harmless';
+const CASES = ENDS.flatMap(([file, deleted, emptied]) => [
+  { file, how: 'deleted', end: deleted, damage: (path: string) => fs.rmSync(path) },
+  { file, how: 'emptied', end: emptied, damage: (path: string) => fs.truncateSync(path) },
+]);
+
+const filesIn = (directory: string): string[] =>
+  fs
+    .readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((name) => fs.statSync(join(directory, name)).isFile());
+const contentOf = (directory: string) =>
+  Object.fromEntries(filesIn(directory).map((name) => [name, fs.readFileSync(join(directory, name), 'base64')]));
+const keysOf = async (client: Client) => (await client.kv.list({ prefix: '' })).entries.map(({ key }) => key);
+
+describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb() ? ['rocksdb'] : [])])(
+  '%s',
+  (engine) => {
+    const template = join(root, `${engine}-template`);
+    const newDirectory = (): string => join(fs.mkdtempSync(join(root, 'member-')), 'data');
+    const copyOfTemplate = (): string => {
+      const directory = newDirectory();
+      fs.cpSync(template, directory, { recursive: true });
+      return directory;
+    };
+
+    async function start(directory: string) {
+      const endpoint = `127.0.0.1:${await freePort()}`;
+      const ports = [
+        `--listen-client-urls=http://${endpoint}`,
+        `--listen-peer-urls=http://127.0.0.1:${await freePort()}`,
+      ];
+      const args = [quorateMain, `--data-dir=${directory}`, `--storage-engine=${engine}`, ...ports];
+      const member = await startProcess({ command: process.execPath, args, logFile: join(root, `${endpoint}.txt`) });
+      processes.push(member);
+      await untilServing(member, endpoint);
+      const client = await connect(endpoint, { timeout: 30_000, logger: silentLogger });
+      const stop = async (): Promise<void> => {
+        await client.close({ timeout: 0 });
+        member.signal('SIGTERM');
+        await member.exited;
+      };
+      const ctl = (...words: string[]) => runCtl(words, { environment: { QUORATE_ENDPOINTS: endpoint } });
+      const metrics = async () => (await fetch(`http://${endpoint}/metrics`)).text();
+      return { member, client, stop, ctl, metrics };
+    }
+
+    async function keysAfterStart(directory: string) {
+      const { client, stop } = await start(directory);
+      return keysOf(client).finally(stop);
+    }
+
+    beforeAll(async () => {
+      const { client, stop } = await start(template);
+      await client.kv.put('1 in a table', 'v');
+      await stop();
+      await keysAfterStart(template);
+    });
+
+    it.concurrent.for(CASES)('$end if $file is $how', async ({ file, end, damage }, { expect }) => {
+      const directory = copyOfTemplate();
+      const { member, client, stop, ctl, metrics } = await start(directory);
+      await client.kv.put('2 in the WAL', 'v');
+      const files = filesIn(directory).filter((name) => file.test(name));
+      expect(files).not.toEqual([]);
+      for (const name of files) damage(join(directory, name));
+      const later = client.kv.put('3 after the damage', 'v', { timeout: end === 'exits' ? 3_000 : 30_000 });
+      if (end === 'exits') {
+        await expect(later).rejects.toThrow();
+        expect(await member.exited).toMatchObject({ code: 4 });
+        return stop();
+      }
+      await later;
+      const all = ['1 in a table', '2 in the WAL', '3 after the damage'];
+      if (end !== 'reported') {
+        if (end === 'rewritten') await expect.poll(() => member.logTail()).toContain('is rewritten');
+        expect(await metrics()).toContain('\nquorate_restart_files_damaged 0\n');
+        await stop();
+        return expect(await keysAfterStart(directory)).toEqual(all);
+      }
+      await expect.poll(metrics).toContain('\nquorate_restart_files_damaged 1\n');
+      expect(member.logTail()).toMatch(/"level":"error".*could not restart/);
+      expect((await ctl('doctor')).output).toMatch(/CRITICAL: \w+ could not restart/);
+      const [backup, restored] = [`${directory}.db`, newDirectory()];
+      expect(await ctl('snapshot', 'save', backup)).toMatchObject({ code: 0 });
+      expect(await keysOf(client)).toEqual(all);
+      await stop();
+      const restore = [quorateMain, 'restore', backup, `--data-dir=${restored}`, `--storage-engine=${engine}`];
+      await promisify(execFile)(process.execPath, restore);
+      expect(await keysAfterStart(restored)).toEqual(all);
+    });
+
+    it.concurrent('changes no file of a volume that is mounted late', async ({ expect }) => {
+      const [directory, volume] = [newDirectory(), copyOfTemplate()];
+      const { member, client, stop } = await start(directory);
+      await client.kv.put('early', 'v');
+      const before = contentOf(volume);
+      fs.renameSync(directory, `${directory}.hidden`);
+      fs.renameSync(volume, directory);
+      await expect(client.kv.put('late', randomBytes(1 << 20), { timeout: 3_000 })).rejects.toThrow();
+      expect(await member.exited).toMatchObject({ code: 4 });
+      await stop();
+      expect(contentOf(directory)).toEqual(before);
+    });
+
+    it.concurrent('keeps serving while its link is recreated, and reports a link to another directory', async ({
+      expect,
+    }) => {
+      const [link, volume] = [newDirectory(), copyOfTemplate()];
+      fs.symlinkSync(volume, link);
+      const { client, stop, metrics } = await start(link);
+      fs.unlinkSync(link);
+      await client.kv.put('2 without a link', 'v');
+      fs.symlinkSync(copyOfTemplate(), link);
+      await expect.poll(metrics).toContain('\nquorate_restart_files_damaged 1\n');
+      fs.unlinkSync(link);
+      fs.symlinkSync(volume, link);
+      await expect.poll(metrics).toContain('\nquorate_restart_files_damaged 0\n');
+      await stop();
+      expect(await keysAfterStart(link)).toEqual(['1 in a table', '2 without a link']);
+    });
+  },
+);
