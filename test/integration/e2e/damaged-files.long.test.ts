@@ -79,7 +79,9 @@ describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb()
 
     async function keysAfterStart(directory: string) {
       const { client, stop } = await start(directory);
-      return keysOf(client).finally(stop);
+      const keys = await keysOf(client);
+      await stop();
+      return keys;
     }
 
     beforeAll(async () => {
