@@ -54,6 +54,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
     bootstrap,
     pause: () => yieldToEventLoop(systemClock),
     onCorruption: corruption.resolve,
+    isDamaged,
     snapshotOpened: () => stats.snapshotOpened(),
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),

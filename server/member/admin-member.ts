@@ -7,7 +7,8 @@ import type { RaftNode } from '../node/raft-node.js';
 import { isLearner, isVoter } from '../raft/membership.js';
 import type { MemberInfo } from '../state/model/result.js';
 import type { HashCursor } from '../state/mvcc/hash-cursor.js';
-import type { MemberStore } from '../storage/member-store.js';
+import type { BackupReader, MemberStore } from '../storage/member-store.js';
+import { type MemoryBackupDeps, openMemoryBackup } from './backup/memory-backup.js';
 import {
   type Admin,
   type AlarmChange,
@@ -33,21 +34,30 @@ const QUORUM_WAIT_MS_MIN = 500;
 /** Each new client requests the status. Beyond this rate, requests share the last size of the data directory. */
 const LISTINGS_PER_SECOND_MAX = 5;
 
+export interface AdminMemberDeps extends MemoryBackupDeps {
+  readonly store: MemberStore;
+  readonly clock: Clock;
+  readonly requests: Requests;
+  /**
+   * Resolves when peers report that this member was removed from the cluster. That report is needed because the leader
+   * may never notify a removed member that its removal was committed.
+   */
+  readonly removed: Promise<void>;
+}
+
 export class AdminMember implements Admin {
   readonly #node: RaftNode;
   readonly #store: MemberStore;
   readonly #clock: Clock;
   readonly #requests: Requests;
   readonly #removed: Promise<void>;
+  readonly #openMemoryBackup: () => Promise<BackupReader>;
   #defragmenting: Promise<void> | undefined;
   #hashing = 0;
   #listings: { readonly since: number; readonly count: number; readonly bytes: Promise<number> } | undefined;
 
-  /**
-   * `removed` resolves when peers report that this member was removed from the cluster. That report is needed because
-   * the leader may never notify a removed member that its removal was committed.
-   */
-  constructor(node: RaftNode, store: MemberStore, clock: Clock, requests: Requests, removed: Promise<void>) {
+  constructor({ node, store, clock, heap, clusterId, requests, removed }: AdminMemberDeps) {
+    this.#openMemoryBackup = () => openMemoryBackup({ node, clock, heap, clusterId });
     this.#node = node;
     this.#store = store;
     this.#clock = clock;
@@ -186,10 +196,15 @@ export class AdminMember implements Admin {
     // A member without a Raft configuration has no data yet, so its backup would silently be empty.
     if (this.#node.core.conf.voters.length === 0) throw new QuorateError('NO_LEADER', 'this member has no data yet');
     const isStale = !(await this.#catchUp(options));
+    const isFromMemory = await this.#store.isDamaged();
+    const reader = await (isFromMemory ? this.#openMemoryBackup() : this.#openDiskBackup());
+    return { ...reader, header: this.#requests.header(reader.revision), isStale, isFromMemory };
+  }
+
+  async #openDiskBackup(): Promise<BackupReader> {
     // Flush first, so that the backup includes every write that this member has applied.
     await this.#node.written();
-    const reader = await this.#store.openBackup();
-    return { ...reader, header: this.#requests.header(reader.revision), isStale };
+    return this.#store.openBackup();
   }
 
   /**

@@ -111,6 +111,8 @@ export interface Backup extends BackupReader {
   readonly header: Header;
   /** True if no quorum confirmed the state, so that acknowledged writes may be missing. */
   readonly isStale?: boolean;
+  /** True if the data directory is damaged, so that the backup is made from memory and has no old revisions. */
+  readonly isFromMemory?: boolean;
 }
 
 export interface ListedMember extends MemberInfo {

@@ -14,6 +14,7 @@ import type { LogIndex, Message, NodeId, SnapshotMeta } from '../raft/types.js';
 import type { Command } from '../state/model/command.js';
 import type { Event } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
+import type { AppliedPoint } from '../storage/member-store.js';
 import { Applier } from './apply/applier.js';
 import { encodeCommand, type Origin, type ProposalId } from './codec/command-codec.js';
 import { canShareEntry } from './codec/entry-batch.js';
@@ -163,6 +164,10 @@ export class RaftNode implements PeerReceiver {
   }
   get machine(): StateMachine {
     return this.#applier.machine;
+  }
+  /** The log position that `machine` reflects. */
+  get appliedPoint(): AppliedPoint {
+    return this.#applier.point;
   }
   /** False after the node has stopped, and while it rebuilds its state from an installed snapshot. */
   get isServing(): boolean {
@@ -477,6 +482,7 @@ export class RaftNode implements PeerReceiver {
     this.#proposals.snapshotInstalled(point.index);
     // The heap may be too small for both states.
     this.machine.discardData();
+    this.stateListeners.discarded();
     void this.#deps.rebuild().then(
       (machine) =>
         this.#guard(() => {

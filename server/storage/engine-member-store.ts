@@ -202,6 +202,10 @@ export class EngineMemberStore implements MemberStore {
     return openBackupOf(this.#engine, this.#opened.clusterId, () => this.#generation, this.#host);
   }
 
+  async isDamaged(): Promise<boolean> {
+    return (await this.#host.isDamaged?.()) ?? false;
+  }
+
   #iterateSnapshot(): EngineIterator {
     const iterator = this.#engine.iterate(keys.stateRange(this.#generation));
     const closed = this.#host.snapshotOpened?.();

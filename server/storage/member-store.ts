@@ -135,6 +135,8 @@ export interface MemberStore {
   openSnapshot(): Promise<SnapshotReader>;
   /** Opens a backup. It scans the whole state once before it resolves, to compute the layout of the file. */
   openBackup(): Promise<BackupReader>;
+  /** Checks whether a file that a restart needs is missing or short. The member's memory may then be the last copy. */
+  isDamaged(): Promise<boolean>;
   /** Starts to receive a snapshot, and aborts any previous one that is not installed yet. */
   receiveSnapshot(): Promise<SnapshotWriter>;
   /**

@@ -14,7 +14,15 @@ export interface CommandOrigin {
 
 type AppliedListener = (command: Command, applied: Applied, origin: CommandOrigin) => void;
 
+/** Follows every change of the state machine. */
+export interface StateFollower {
+  applied(applied: Applied): void;
+  /** The state machine has freed its data, because a snapshot is replacing it. */
+  discarded(): void;
+}
+
 export class StateListeners {
+  readonly #followers = new Set<StateFollower>();
   readonly #onGrants = new Map<ByteString | number, Set<() => void>>();
   readonly #onAuth = new Set<() => void>();
   readonly #onApplied = new Map<Command['kind'], AppliedListener>();
@@ -43,7 +51,18 @@ export class StateListeners {
     for (const kind of kinds) this.#onApplied.set(kind, listener);
   }
 
+  /** Returns a function that unsubscribes. */
+  follow(follower: StateFollower): () => void {
+    this.#followers.add(follower);
+    return () => void this.#followers.delete(follower);
+  }
+
+  discarded(): void {
+    for (const follower of this.#followers) follower.discarded();
+  }
+
   applied(command: Command, applied: Applied, origin: CommandOrigin): void {
+    if (this.#followers.size > 0) for (const follower of this.#followers) follower.applied(applied);
     this.#onApplied.get(command.kind)?.(command, applied, origin);
   }
 

@@ -42,6 +42,10 @@ export function serveBackups(deps: BackupDeps): void {
       const backup = await member.openBackup(options);
       if (backup.isStale === true)
         logger.warn('backup without a quorum: it may lack acknowledged writes', { revision: backup.revision });
+      if (backup.isFromMemory === true)
+        logger.warn('backup from memory, because the data directory is damaged: it has no old revisions', {
+          revision: backup.revision,
+        });
       await send(writer, backup, clock);
     } finally {
       running -= 1;

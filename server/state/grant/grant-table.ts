@@ -62,6 +62,7 @@ export type GrantView = Pick<
   | 'queue'
   | 'names'
   | 'find'
+  | 'entries'
   | 'isCurrent'
   | 'onLease'
   | 'namesOnLease'
@@ -131,6 +132,11 @@ export class GrantTable {
     const names: ByteString[] = [];
     this.#queues.scan(from, end, max, (_, name) => names.push(name) > 0);
     return names;
+  }
+
+  /** Returns all holders and waiters, and the lost holders that still block their lock, in no particular order. */
+  entries(): readonly GrantEntry[] {
+    return [...this.#attempts.values(), ...this.#delayed.values()];
   }
 
   find(attempt: string): GrantEntry | undefined {

@@ -38,6 +38,8 @@ export interface StateHost {
   readonly snapshotOpened?: () => () => void;
   /** Called when a read of old revisions finds corruption, which might otherwise go unnoticed for a long time. */
   readonly onCorruption?: (damage: Error) => void;
+  /** Implements `MemberStore.isDamaged`. By default the store is never damaged. */
+  readonly isDamaged?: () => Promise<boolean>;
   /** Creates a backup on another thread. If it returns undefined, the store creates it on the main thread. */
   readonly openBackup?: (source: BackupSource) => Promise<BackupReader | undefined>;
   /** Waits for disk space to continue an incoming snapshot after `writtenBytes`. Rejects with SnapshotError. */

@@ -113,6 +113,8 @@ export class NodeCluster {
   readonly peerLevels = new Map<bigint, Map<bigint, number>>();
   /** Returns the heap of a member after its next start. By default, no heap is limited. */
   heapOf: (id: bigint) => HeapAccount | undefined = () => undefined;
+  /** The members whose data directory counts as damaged. */
+  readonly damaged = new Set<bigint>();
   readonly #nodeOptions: NodeOptions;
   readonly #engineOn: (disk: MemoryDisk, id: bigint) => Engine;
   readonly #diskOf: (hooks: MemoryDiskHooks) => MemoryDisk;
@@ -154,6 +156,7 @@ export class NodeCluster {
         members: this.ids.map((member) => ({ id: member, name: `m${member}`, peerUrls: [], clientUrls: [] })),
       },
       knownLevel: features.known,
+      isDamaged: () => Promise.resolve(this.damaged.has(id)),
     });
     const loaded = await store.load();
     const stats = new Stats(process);
