@@ -26,11 +26,11 @@ import { type Maintenance, maintenanceOf } from '../wiring/maintenance.js';
 import type { NodeParts } from '../wiring/parts.js';
 import { createTokenSharing } from '../wiring/token-scheme.js';
 import { createWorkChecks } from '../wiring/work-checks.js';
+import { spaceAt } from './disk-usage.js';
 import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
 import type { SplitGuard } from './split-guard.js';
 import type { StartContext } from './start-context.js';
-import { spaceAt } from './wait-for-disk.js';
 
 export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>, Pick<Maintenance, 'tasksEnded'> {
   readonly node: RaftNode;

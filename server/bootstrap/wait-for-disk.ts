@@ -1,14 +1,13 @@
 /**
  * Waits for free disk space at startup and while receiving a snapshot. Exiting instead would only cause a restart loop.
  */
-import type { StatsFs } from 'node:fs';
-import { statfs } from 'node:fs/promises';
 import type { Logger } from '../lib/logger.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { DiskUsage } from '../member/maintenance/space.js';
 import { EngineError } from '../storage/engine/engine.js';
 import { isDiskFull } from '../storage/files.js';
 import { SnapshotError } from '../storage/storage-errors.js';
+import { spaceAt } from './disk-usage.js';
 import { type WaitOptions, StartupWait } from './startup-wait.js';
 
 const RETRY_MS = 2_000;
@@ -20,10 +19,6 @@ const OPEN_POLLS_MAX = 15;
 /** Free space required to start, or 1 % of the disk if that is less. With less, the member would soon fail again. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024;
 const FREE_SHARE_MIN = 0.01;
-/**
- * Free inodes required. An engine creates several files at a time, and may hang if it cannot create its next WAL file.
- */
-const FREE_FILES_MIN = 32;
 /** The most data that an engine holds in its WAL and memtable, and later writes a second time into a table file. */
 const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
 /**
@@ -129,16 +124,6 @@ export class DiskSpace {
       this.#logger.error('the disk is full: waiting for space', { dataDir: this.#path, ...found });
     });
   }
-}
-
-export async function spaceAt(path: string): Promise<DiskUsage> {
-  return toDiskUsage(await statfs(path));
-}
-
-/** Converts a `statfs` result. File systems without an inode limit report 0 for `files`. */
-export function toDiskUsage({ bavail, blocks, bsize, files, ffree }: StatsFs): DiskUsage {
-  const size = blocks * bsize;
-  return files > 0 && ffree < FREE_FILES_MIN ? { free: 0, size, freeFiles: ffree } : { free: bavail * bsize, size };
 }
 
 function isOutOfSpace(error: unknown): boolean {

@@ -1,6 +1,6 @@
 /** Tests that a member waits at startup while its disk is full, and continues once there is space. */
 import { expect, test } from 'vitest';
-import { DiskSpace, toDiskUsage as spaceIn } from '../../../server/bootstrap/wait-for-disk.js';
+import { DiskSpace } from '../../../server/bootstrap/wait-for-disk.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
 
@@ -56,14 +56,6 @@ test('a member delays its startup until 16 MiB, or 1% of a small disk, is free',
   const small = spaceOf([0.5 * MIB, MIB, 0], 100 * MIB);
   await small.space.enough();
   expect(small.samples.length).toBe(1);
-});
-
-test('a disk with fewer than 32 free inodes counts as full', () => {
-  const disk = { type: 0, bsize: 4_096, blocks: 1_000, bfree: 900, bavail: 800, files: 100, ffree: 32 };
-  const space = { free: 800 * 4_096, size: 1_000 * 4_096 };
-  expect(spaceIn(disk)).toEqual(space);
-  expect(spaceIn({ ...disk, ffree: 31 })).toEqual({ ...space, free: 0, freeFiles: 31 });
-  expect(spaceIn({ ...disk, files: 0, ffree: 0 })).toEqual(space);
 });
 
 test('the wait for free disk space ends when its AbortSignal is aborted', async () => {
