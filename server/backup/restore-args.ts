@@ -31,12 +31,12 @@ interface ConfigHost {
   printError(text: string): void;
 }
 
-/** Builds the member's configuration and prints the warnings about etcd's settings. Throws ConfigError. */
+/** Builds the member's configuration and prints the warnings about its settings. Throws ConfigError. */
 export function restoreConfig({ others }: Pick<RestoreArgs, 'others'>, host: ConfigHost): ServerConfig {
   const loaded = loadConfig(others, host.environment, 'restore');
   if (loaded.action !== 'run') throw new ConfigError([`--${loaded.action} cannot be combined with restore`]);
   if (loaded.config.dataDir === ':memory:') throw new ConfigError(['data-dir: cannot restore into ":memory:"']);
-  for (const warning of loaded.etcdWarnings) host.printError(`quorate: warning: ${warning}\n`);
+  for (const warning of loaded.inputWarnings) host.printError(`quorate: warning: ${warning}\n`);
   return loaded.config;
 }
 

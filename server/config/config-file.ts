@@ -6,7 +6,10 @@ import type * as Yaml from 'yaml';
 import { decodeSavedText } from '#common/saved-text.js';
 import { messageOf } from '../lib/quorate-error.js';
 
-export interface FileEntry {
+export type FileEntry = ValueEntry | MappingEntry;
+
+interface ValueEntry {
+  readonly kind: 'value';
   /** Nested keys are joined with dots: "client-transport-security.cert-file". */
   readonly key: string;
   /** File and line, such as "/etc/quorate.yml:3". */
@@ -15,6 +18,16 @@ export interface FileEntry {
   readonly value: string | readonly string[];
   /** The value as a YAML 1.1 boolean or number, which is how etcd reads it: "false" for `off`, "1000" for `1e+03`. */
   readonly canonical: string | undefined;
+}
+
+/** A key whose value is a mapping. The entries of the mapping follow it. */
+export interface MappingEntry {
+  readonly kind: 'mapping';
+  /** The empty string for the mapping of the whole file. */
+  readonly key: string;
+  readonly place: string;
+  /** Whether the value is like `{{ name }}`, which YAML reads as a mapping whose key is another mapping. */
+  readonly isPlaceholder: boolean;
 }
 
 /** Config files are small, so a larger file means that the path is wrong. */
@@ -69,19 +82,24 @@ function flattenDocument(yaml: typeof Yaml, document: Yaml.Document, place: (off
     if (!maps.every(isMap)) throw new Error(`${placeOf(pair)}: <<: must be a mapping or a list of mappings`);
     return maps.flatMap(pairsOf);
   };
+  const mappingEntry = (map: Yaml.YAMLMap, key: string, at: string): MappingEntry => {
+    const isPlaceholder = map.items.some((pair) => isMap(pair.key));
+    return { kind: 'mapping', key, place: at, isPlaceholder };
+  };
   const flatten = (map: Yaml.YAMLMap, above: string): FileEntry[] =>
-    pairsOf(map).flatMap((pair) => {
+    pairsOf(map).flatMap((pair): FileEntry | FileEntry[] => {
       const key = `${above}${textOf(pair.key) ?? ''}`;
       const node = resolve(pair.value);
-      if (isMap(node)) return flatten(node, `${key}.`);
+      if (isMap(node)) return [mappingEntry(node, key, placeOf(pair)), ...flatten(node, `${key}.`)];
       const texts = isSeq(node) ? node.items.map(textOf) : [textOf(node)];
       if (!texts.every((text) => text !== undefined))
         throw new Error(`${placeOf(pair)}: ${key}: must be a string or a list of strings`);
       const typed = isScalar(node) ? node.value : undefined;
       const canonical = typeof typed === 'boolean' || typeof typed === 'number' ? String(typed) : undefined;
-      return { key, place: placeOf(pair), value: isSeq(node) ? texts : (texts[0] ?? ''), canonical };
+      return { kind: 'value', key, place: placeOf(pair), value: isSeq(node) ? texts : (texts[0] ?? ''), canonical };
     });
-  return flatten(document.contents as Yaml.YAMLMap, '');
+  const root = document.contents as Yaml.YAMLMap;
+  return [mappingEntry(root, '', place()), ...flatten(root, '')];
 }
 
 /** Normalizes line ends and non-breaking spaces (pasted from web pages), which the YAML parser does not handle. */

@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../lib/quorate-error.js';
 import { PASSWORD_VARIABLES } from './bitnami-password.js';
-import { readConfigFile } from './config-file.js';
+import { type MappingEntry, readConfigFile } from './config-file.js';
 import { isOptionName, optionNames, optionsSchema, type OptionName } from './config-options.js';
 import { classifyEtcdOption, renamedOptions } from './etcd-options.js';
 import { readFlags, serverFlags } from './flags.js';
@@ -179,12 +179,25 @@ function unknownVariable(name: string, known: readonly string[]): string {
 
 function readFile(path: string, into: Collection): void {
   try {
-    // A key without a value is skipped. etcd's sample config file has many such keys.
-    for (const { key, place, value, canonical } of readConfigFile(path)) {
+    for (const entry of readConfigFile(path)) {
+      if (entry.kind === 'mapping') {
+        into.warnings.push(...mappingWarnings(entry));
+        continue;
+      }
+      const { key, place, value, canonical } = entry;
+      // A key without a value is skipped. etcd's sample config file has many such keys.
       if (value === '') continue;
       into.take(key, typeof value === 'string' ? unquote(value) : value.map(unquote), `${place}: ${key}`, canonical);
     }
   } catch (error) {
     into.problems.push(messageOf(error));
   }
+}
+
+/** Warns of a mapping that is no section of options. It is not an error, because earlier releases started with it. */
+function mappingWarnings({ key, place, isPlaceholder }: MappingEntry): string[] {
+  const ignored = `${place}: ${key || 'the file'} is ignored, because its value is`;
+  if (isPlaceholder) return [`${ignored} a template placeholder: render the file`];
+  const isOption = isOptionName(key) || Object.hasOwn(renamedOptions, key);
+  return isOption ? [`${ignored} a mapping: see --help for the values that it takes`] : [];
 }

@@ -2,6 +2,7 @@
  * Builds a validated ServerConfig from flags, environment variables and the config file. It checks each value and the
  * constraints between values, reports all problems at once, and starts or writes nothing.
  */
+import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import type { z } from 'zod';
 import type { TokenKind } from './auth-token.js';
@@ -156,8 +157,8 @@ export type LoadedConfig =
       readonly action: 'run';
       readonly config: ServerConfig;
       readonly warnings: readonly string[];
-      /** The subset of `warnings` that concerns etcd's settings. */
-      readonly etcdWarnings: readonly string[];
+      /** The subset of `warnings` about settings that are ignored or may be misread, which also concerns a restore. */
+      readonly inputWarnings: readonly string[];
       /** Whether etcd's settings choose the log level or outputs. */
       readonly isLogSetByEtcd: boolean;
     }
@@ -177,15 +178,21 @@ export function loadConfig(
   const given = collectGiven(args, environment);
   if (given.action !== 'run') return { action: given.action };
   const merged = withEtcdEnvironment(given, purpose);
-  const { problems, refusals, etcdWarnings, isLogSetByEtcd } = merged;
+  const { problems, refusals, isLogSetByEtcd } = merged;
   const { values, warnings } = purpose === 'serve' ? withoutUnusedDialFiles(merged) : merged;
   const config = configFrom(values, [...refusals, ...problems], purpose);
   const password = purpose === 'serve' ? rootPasswordOf(config, environment) : { warnings: [] };
+  const inputWarnings = [...warnings, ...dataDirWarnings(config)];
   return {
     action: 'run',
     config: { ...config, readInitialRootPassword: password.read },
-    warnings: [...warnings, ...password.warnings, ...exposureWarnings(config), ...wildcardPeerWarnings(config, values)],
-    etcdWarnings,
+    warnings: [
+      ...inputWarnings,
+      ...password.warnings,
+      ...exposureWarnings(config),
+      ...wildcardPeerWarnings(config, values),
+    ],
+    inputWarnings,
     isLogSetByEtcd,
   };
 }
@@ -233,7 +240,9 @@ export function createConfig(options: { readonly [Name in keyof OptionValues]?: 
   for (const [name, value] of Object.entries(given)) {
     if (isOptionName(name) && value !== undefined) values.set(name, { value, source: name });
   }
-  return configFrom(values, problems, 'serve');
+  const config = configFrom(values, problems, 'serve');
+  for (const warning of dataDirWarnings(config)) process.emitWarning(warning, 'QuorateWarning');
+  return config;
 }
 
 function configFrom(
@@ -452,6 +461,15 @@ function advertisedPeerUrls(values: OptionValues): readonly EndpointUrl[] {
 
 function sortedUrls(endpoints: readonly EndpointUrl[]): readonly string[] {
   return endpoints.map(({ url }) => url).sort();
+}
+
+/** Only a shell expands `~` and variables. Expanding them here would move an existing member to an empty directory. */
+function dataDirWarnings({ dataDir }: ServerConfig): string[] {
+  if (!/^[~$]/.test(dataDir)) return [];
+  const problem = `the data directory ${shown(dataDir)} begins with a literal "${dataDir[0]}", which is not expanded`;
+  const advice =
+    'Set data-dir to an absolute path. If that is another directory, stop the member and move its data first';
+  return [`${problem}, so the data is in ${resolve(dataDir)}. ${advice}`];
 }
 
 function wildcardPeerWarnings(config: ServerConfig, given: ReadonlyMap<OptionName, GivenValue>): string[] {

@@ -16,8 +16,6 @@ import { OPTION_PAIRS, pairProblems } from './option-pairs.js';
 export type Purpose = 'serve' | 'restore';
 
 export interface MergedSettings extends Settings {
-  /** The subset of `warnings` that concerns etcd's settings. */
-  readonly etcdWarnings: readonly string[];
   /** Whether etcd's settings choose the log level or outputs, and so may hide the warnings. */
   readonly isLogSetByEtcd: boolean;
 }
@@ -56,7 +54,6 @@ export function withEtcdEnvironment(
     problems: [...own.problems, ...etcd.problems],
     refusals: [...own.refusals, ...etcd.refusals],
     warnings: [...own.warnings, ...etcd.warnings],
-    etcdWarnings: etcd.warnings,
     isLogSetByEtcd: etcd.values.has('log-level') || etcd.values.has('log-outputs'),
   };
 }

@@ -3,7 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import { restoreConfig } from '../../../server/backup/restore-args.js';
+import { optionNames } from '../../../server/config/config-options.js';
 import { ConfigError, loadConfig, type ServerConfig } from '../../../server/config/config.js';
+import { renamedOptions } from '../../../server/config/etcd-options.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-config-file-'));
 const path = join(folder, 'quorate.conf.yml');
@@ -140,6 +143,39 @@ describe('YAML 1.1 syntax in a config file', () => {
 
 it('an empty config file leaves the defaults in place', () => {
   for (const content of ['', '\n', '# later\n', '---\n']) expect(load(content).config.name).toBe('default');
+});
+
+describe('a mapping in place of a value', () => {
+  const names = [...optionNames, ...Object.keys(renamedOptions)];
+
+  it.each(['{{ value }}', '{}', '{value}', '\n  value:'])('%j is ignored with a warning for every option', (value) => {
+    const { config, warnings } = load(names.map((name) => `${name}: ${value}`).join('\n'));
+    expect(config).toEqual(load('').config);
+    expect(warnings).toEqual(names.map((name) => expect.stringContaining(`: ${name} is ignored, because its value`)));
+  });
+
+  it.each<[content: string, source: string]>([
+    ['client-transport-security: {{ tls }}', '1: client-transport-security'],
+    ['peer-transport-security:\n  cert-file: {{ cert }}', '2: peer-transport-security.cert-file'],
+    ['discovery: {{ url }}', '1: discovery'],
+    ['{{ settings }}', '1: the file'],
+  ])('the unrendered placeholder in %j causes a warning', (content, source) => {
+    expect(load(content).warnings).toEqual([
+      `${path}:${source} is ignored, because its value is a template placeholder: render the file`,
+    ]);
+  });
+
+  it.each(['client-transport-security: {}', 'peer-transport-security:\n  cert-file:', 'name:', '{}'])(
+    'the empty section or value in %j causes no warning',
+    (content) => expect(load(content).warnings).toEqual([]),
+  );
+
+  it('a restore prints the warning too', () => {
+    writeFileSync(path, 'initial-cluster: {{ members }}');
+    const printed: string[] = [];
+    restoreConfig({ others: ['--config-file', path] }, { environment: {}, printError: (text) => printed.push(text) });
+    expect(printed).toEqual([expect.stringContaining('initial-cluster is ignored')]);
+  });
 });
 
 describe('config file errors', () => {

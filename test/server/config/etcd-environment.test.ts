@@ -153,8 +153,8 @@ describe.each([
     'is ignored only if the two conflict (%s=%s conflicts with %s, but not with %s)',
     (name, value, conflicting, compatible) => {
       const loadWith = (flag: string) => loadConfig([`--data-dir=${directory}`, flag], { [name]: value }, purpose);
-      expect(loadWith(conflicting)).toMatchObject({ etcdWarnings: [expect.stringContaining(`${name} is ignored`)] });
-      expect(loadWith(compatible)).toMatchObject({ etcdWarnings: [`using settings of etcd: ${name}`] });
+      expect(loadWith(conflicting)).toMatchObject({ inputWarnings: [expect.stringContaining(`${name} is ignored`)] });
+      expect(loadWith(compatible)).toMatchObject({ inputWarnings: [`using settings of etcd: ${name}`] });
     },
   );
 });
