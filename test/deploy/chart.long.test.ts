@@ -470,6 +470,15 @@ describe.skipIf(tools === undefined)('the Helm chart, when user values reuse a n
     expect(kinds.toSorted().join(' ')).toBe('CronJob Pod PrometheusRule PrometheusRule ServiceMonitor StatefulSet');
   });
 
+  it('requests no storage class for any claim if persistence.storageClass is "-"', async () => {
+    const values = 'persistence.storageClass=-';
+    const claim = (await renderRestore({ values })).find(({ metadata }) => metadata.name === 'data-quorate-0');
+    const withoutClass = { spec: { storageClassName: '' } };
+    expect(claim).toMatchObject(withoutClass);
+    expect(await setOf(ownChart, '--set', values)).toMatchObject({ volumeClaimTemplates: [withoutClass] });
+    expect(JSON.stringify(await setOf(ownChart))).not.toContain('storageClassName');
+  });
+
   it("does not let the user's volumes replace the data and backup volumes of the restore Job", async () => {
     const values = [
       'extraEnv[0].name=QUORATE_DATA_DIR,extraEnv[0].value=/mine,podLabels.helm\\.sh/chart=mine',

@@ -50,6 +50,39 @@ describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
     expect(runJob('backup.sh', 'exit 3')).toMatchObject({ status: 3, files: [...backups, 'quorate-manual.db'] });
   });
 
+  describe('a backup to a full volume', () => {
+    const noSpace = 'ENOSPC: no space left on device, write';
+    /** A quoratectl whose volume holds `capacity` backups. `check` is the shell code of `backup check`. */
+    const volumeFor = (capacity: number, check = 'true', error = noSpace): string => `
+      if [ "$2" = check ]; then ${check}; exit; fi
+      if [ "$(ls quorate-2*.db | wc -l)" -lt ${capacity} ]; then touch "$3"; exit; fi
+      echo 'quoratectl: cannot write the backup: ${error}' >&2
+      exit 1`;
+
+    it.each([noSpace, 'EDQUOT: disk quota exceeded, write', 'Unknown system error -122, write'])(
+      'deletes the backups beyond backup.keep and saves again after the error %s',
+      (error) => {
+        const { status, files } = runJob('backup.sh', volumeFor(3, 'true', error));
+        expect(status).toBe(0);
+        expect(files).toEqual([backups[2], expect.stringMatching(/^quorate-\d{8}T\d{6}Z\.db$/), 'quorate-manual.db']);
+      },
+    );
+
+    it('keeps the newest backup.keep backups, and names the remedy, if the space is still too small', () => {
+      const { status, lines, files } = runJob('backup.sh', volumeFor(1));
+      expect(status).toBe(1);
+      expect(files).toEqual([...backups.slice(1), 'quorate-manual.db']);
+      expect(lines.at(-1)).toContain('lower backup.keep');
+    });
+
+    it('deletes nothing if only a backup beyond backup.keep is intact', () => {
+      expect(runJob('backup.sh', volumeFor(3, `[ "$3" = ${backups[0]} ]`))).toMatchObject({
+        status: 1,
+        files: [...backups, 'quorate-manual.db'],
+      });
+    });
+  });
+
   it('the restore script runs quorate restore with --replace, to overwrite existing data', () => {
     expect(runJob('restore.sh', 'echo "$@"', 'a.db')).toMatchObject({ status: 0, lines: ['restore a.db --replace'] });
   });

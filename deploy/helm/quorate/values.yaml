@@ -33,7 +33,7 @@ helperResources: {}
 # Volume of each member. Kubernetes does not allow an upgrade to change size, storageClass or accessMode.
 persistence:
   size: 8Gi
-  storageClass: "" # empty uses the default StorageClass
+  storageClass: "" # empty uses the default StorageClass; "-" uses none, for volumes that you create yourself
   accessMode: ReadWriteOnce # prefer ReadWriteOncePod if the driver supports it: it keeps two pods off one volume
   whenDeleted: Retain # with Delete, uninstalling the release deletes the data
 
@@ -69,7 +69,7 @@ auth:
 backup:
   claimName: "" # an existing PersistentVolumeClaim that no other release writes to; empty disables backups
   schedule: "0 3 * * *" # in UTC
-  keep: 7 # after a successful backup, all but this many are deleted
+  keep: 7 # after a successful backup, or if the volume is full, all but this many are deleted
   timeoutMinutes: 60 # a job that takes longer fails, so that it does not block the next one
   alertAfterHours: 26 # with prometheusRule.enabled, alert if no backup has succeeded for this long; must exceed the schedule's interval
 

@@ -105,7 +105,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 accessModes:
   - {{ .Values.persistence.accessMode }}
 {{- with .Values.persistence.storageClass }}
-storageClassName: {{ . }}
+storageClassName: {{ if eq . "-" }}""{{ else }}{{ . }}{{ end }}
 {{- end }}
 resources:
   requests:
