@@ -144,7 +144,7 @@ export class RaftNode implements PeerReceiver {
     this.#statusNotifier = new StatusNotifier(raft, logger, options.checkInvariants);
     this.health = new NodeHealth({ raft, saveQueue, clock, logger, options }, () => this.isServing);
     this.#conditions = new Conditions(clock);
-    this.#snapshots = new Snapshots(store, transport, logger, failed);
+    this.#snapshots = new Snapshots(store, transport, logger, failed, (ms) => this.#until(() => false, ms));
     this.#housekeeping = new Housekeeping({ raft, saveQueue, snapshots: this.#snapshots, options });
     const stop = (fatal: Fatal): void => this.#stopFor(fatal);
     this.#hashCheck = new HashCheck({ raft, transport, store, clock, logger, options, state: machine, stop });

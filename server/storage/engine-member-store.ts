@@ -18,6 +18,7 @@ import { openBackupOf, type StateHost } from './etcd-snapshot/backup.js';
 import type { AppliedBatch, AppliedPoint, LoadedMember, MemberStore, SaveBatch } from './member-store.js';
 import type { BackupReader, SnapshotReader, SnapshotWriter, StateRecords, StoredRevision } from './member-store.js';
 import { RangeCleaner } from './engine/range-cleaner.js';
+import { ReadGuard } from './read-guard.js';
 import { compactInParts } from './reclaim.js';
 import { openRecord } from './codec/record.js';
 import { activeOp, deleteEntryOp, entryOp, hardStateOp, identityOp, statePut } from './codec/record-ops.js';
@@ -54,6 +55,7 @@ export class EngineMemberStore implements MemberStore {
   #opened: OpenedMember;
   readonly #host: StateHost;
   readonly #cleaner: RangeCleaner;
+  readonly #guard: ReadGuard;
   #version: StoreVersion;
   #isLoaded = false;
   #generation: number;
@@ -84,6 +86,7 @@ export class EngineMemberStore implements MemberStore {
     this.#opened = opened;
     this.#host = host;
     this.#cleaner = new RangeCleaner(engine);
+    this.#guard = new ReadGuard(engine, host);
     this.#hardState = opened.hardState;
     this.#version = opened.version;
     this.#generation = opened.active.generation;
@@ -164,7 +167,7 @@ export class EngineMemberStore implements MemberStore {
   async readRevisions(revisions: readonly Revision[]): Promise<readonly (StoredRevision | undefined)[]> {
     if (this.#isSaving) await this.#saved();
     try {
-      return await this.#readRevisions(revisions);
+      return await this.#guard.read(() => this.#readRevisions(revisions));
     } catch (error) {
       if (isCorruption(error)) this.#host.onCorruption?.(error);
       throw error;
@@ -180,21 +183,27 @@ export class EngineMemberStore implements MemberStore {
     });
   }
 
-  async scanRevisions(upTo: number, from?: number, sub = 0): Promise<StateRecords> {
+  scanRevisions(upTo: number, from?: number, sub = 0): Promise<StateRecords> {
+    return this.#guard.read(() => this.#scanRevisions(upTo, from, sub));
+  }
+
+  async #scanRevisions(upTo: number, from: number | undefined, sub: number): Promise<StateRecords> {
     if (this.#isSaving) await this.#saved();
     const bound = Math.min(upTo, Number.MAX_SAFE_INTEGER - 1);
     if (from !== undefined) {
-      const iterator = this.#engine.iterate(keys.revisionRange(this.#generation, from, Math.max(bound, from - 1), sub));
-      const head = this.#engine.iterate(keys.stateHeadRange(this.#generation));
+      const iterator = this.#guard.iterate(keys.revisionRange(this.#generation, from, Math.max(bound, from - 1), sub));
+      const head = this.#guard.iterate(keys.stateHeadRange(this.#generation));
       return StateScan.open({ iterator, head, from: { main: from, sub }, upTo: bound });
     }
-    const iterator = this.#engine.iterate(keys.stateRangeUpTo(this.#generation, bound));
+    const iterator = this.#guard.iterate(keys.stateRangeUpTo(this.#generation, bound));
     return StateScan.open({ iterator, upTo: bound });
   }
 
-  async openSnapshot(): Promise<SnapshotReader> {
-    if (this.#isSaving) await this.#saved();
-    return EngineSnapshotReader.open(this.#opened.clusterId, this.#iterateSnapshot());
+  openSnapshot(): Promise<SnapshotReader> {
+    return this.#guard.read(async () => {
+      if (this.#isSaving) await this.#saved();
+      return EngineSnapshotReader.open(this.#opened.clusterId, this.#iterateSnapshot());
+    });
   }
 
   async openBackup(): Promise<BackupReader> {
@@ -202,12 +211,12 @@ export class EngineMemberStore implements MemberStore {
     return openBackupOf(this.#engine, this.#opened.clusterId, () => this.#generation, this.#host);
   }
 
-  async isDamaged(): Promise<boolean> {
-    return (await this.#host.isDamaged?.()) ?? false;
+  isDamaged(): Promise<boolean> {
+    return this.#guard.isDamaged();
   }
 
   #iterateSnapshot(): EngineIterator {
-    const iterator = this.#engine.iterate(keys.stateRange(this.#generation));
+    const iterator = this.#guard.iterate(keys.stateRange(this.#generation));
     const closed = this.#host.snapshotOpened?.();
     return {
       next: (maxEntries) => iterator.next(maxEntries),
@@ -291,6 +300,8 @@ export class EngineMemberStore implements MemberStore {
   }
 
   async reclaim(): Promise<void> {
+    // An engine rejects all writes after a compaction has failed to read a table.
+    await this.#guard.assertTablesIntact();
     while (this.#trimmedTo < this.#logStart.index) await this.save({}, { sync: false });
     const generation = this.#generation;
     const { revision } = this.#applied;

@@ -72,12 +72,12 @@ export class StateImage {
 
   /** Yields the records in the order of the state's tables on disk. */
   *writes(): Generator<StateWrite> {
-    yield* this.#compacted;
+    for (const record of this.#compacted) yield record;
     yield* this.#versions;
     for (const lease of this.#leases) yield { kind: 'putLease', lease };
-    yield* this.#clocks;
+    for (const record of this.#clocks) yield record;
     for (const entry of this.#grants) yield { kind: 'putGrant', entry };
-    yield* this.#auth;
+    for (const record of this.#auth) yield record;
   }
 
   /** Frees the keys, leases and locks. `writes` is incomplete from then on. */

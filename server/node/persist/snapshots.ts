@@ -5,6 +5,7 @@
 import { InvariantError } from '#common/assert.js';
 import type { Logger } from '../../lib/logger.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
+import { QuorateError } from '../../lib/quorate-error.js';
 import type { LogIndex, NodeId, SnapshotMeta, Term } from '../../raft/types.js';
 import { EngineError } from '../../storage/engine/engine.js';
 import type { MemberStore, SnapshotWriter } from '../../storage/member-store.js';
@@ -20,11 +21,15 @@ export interface ReceivedSnapshot {
 
 type SnapshotStore = Pick<MemberStore, 'openSnapshot' | 'receiveSnapshot'>;
 
+/** The pause after damaged files have failed a snapshot. Raft would retry at each heartbeat, and each retry would fail. */
+const DAMAGED_RETRY_MS = 10_000;
+
 export class Snapshots {
   readonly #store: SnapshotStore;
   readonly #transport: Pick<PeerTransport, 'sendSnapshot'>;
   readonly #logger: Logger;
   readonly #diskFailed: (error: unknown) => void;
+  readonly #sleep: (ms: number) => Promise<void>;
   /** The peers that are being sent a snapshot, with the snapshot's index. The log after that index must be kept. */
   readonly #sending = new Map<NodeId, LogIndex>();
   #lastReceiveId = 0;
@@ -39,7 +44,9 @@ export class Snapshots {
     transport: Pick<PeerTransport, 'sendSnapshot'>,
     logger: Logger,
     diskFailed: (error: unknown) => void,
+    sleep: (ms: number) => Promise<void>,
   ) {
+    this.#sleep = sleep;
     this.#store = store;
     this.#transport = transport;
     this.#logger = logger;
@@ -74,6 +81,7 @@ export class Snapshots {
       }
     } catch (error) {
       this.#logger.warn('snapshot not sent', { to, error: String(error) });
+      if (error instanceof QuorateError && error.code === 'CORRUPT') await this.#sleep(DAMAGED_RETRY_MS);
       return undefined;
     } finally {
       this.#sending.delete(to);

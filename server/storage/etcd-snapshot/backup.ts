@@ -10,6 +10,7 @@ import type { SessionRecord } from '../../state/session/session-table.js';
 import { stateRange } from '../codec/keys.js';
 import type { Engine, EngineIterator, EngineName, Pause } from '../engine/engine.js';
 import type { BackupReader, StateRecords } from '../member-store.js';
+import type { DamageChecks } from '../read-guard.js';
 import { StateScan } from '../state-scan.js';
 import { boltFileOf, byKey, type Slices } from './bolt-file.js';
 import type { LeafElement } from './bolt-page.js';
@@ -31,15 +32,13 @@ export interface BackupSource {
 }
 
 /** Optional hooks through which the server takes part in a store's long-running operations. */
-export interface StateHost {
+export interface StateHost extends DamageChecks {
   /** Awaited between the slices of a large batch, to yield to the event loop. By default the store does not yield. */
   readonly pause?: Pause;
   /** Called when a snapshot or backup is opened. The returned function is called at least once when it closes. */
   readonly snapshotOpened?: () => () => void;
   /** Called when a read of old revisions finds corruption, which might otherwise go unnoticed for a long time. */
   readonly onCorruption?: (damage: Error) => void;
-  /** Implements `MemberStore.isDamaged`. By default the store is never damaged. */
-  readonly isDamaged?: () => Promise<boolean>;
   /** Creates a backup on another thread. If it returns undefined, the store creates it on the main thread. */
   readonly openBackup?: (source: BackupSource) => Promise<BackupReader | undefined>;
   /** Waits for disk space to continue an incoming snapshot after `writtenBytes`. Rejects with SnapshotError. */

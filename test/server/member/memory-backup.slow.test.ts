@@ -49,7 +49,7 @@ async function restoredRecords(file: Buffer) {
   return {
     applied: records.applied,
     compactedRevision: records.compactedRevision,
-    revisions: (await all(() => records.nextRevisions(500))).map(({ cause: _, ...version }) => version),
+    revisions: (await all(() => records.nextRevisions(500))).map((version) => ({ ...version, cause: undefined })),
     leases: await all(() => records.nextLeases(500)),
     sessions: await all(() => records.nextSessions(500)),
     grants: await all(() => records.nextGrants(500)),
@@ -123,7 +123,7 @@ it('a backup from memory has the state at its start, whatever is written and com
 
   // The backup stops after its first run of keys, until the writes are applied.
   const paused: (() => void)[] = [];
-  const defer = vi.fn((resume: () => void): void => void paused.push(resume));
+  const defer = vi.fn<(resume: () => void) => void>((resume) => void paused.push(resume));
   const heap = new HeapAccount();
   const opening = openMemoryBackup({ node, clock: { defer }, heap, clusterId: 1n });
   await propose(...manyKeys(5_000, 'new'), put('updated', '3'), put('updated', '4'), put('last', 'again'));

@@ -242,7 +242,13 @@ describe('sending a snapshot', () => {
       sendSnapshot: (_: bigint, outgoing: OutgoingSnapshot) =>
         isRead ? outgoing.nextChunk().then(() => 5) : Promise.reject(error),
     };
-    const snapshots = new Snapshots(store, transport, silentLogger, (failure) => failed.push(failure));
+    const snapshots = new Snapshots(
+      store,
+      transport,
+      silentLogger,
+      (failure) => failed.push(failure),
+      () => Promise.resolve(),
+    );
     expect(await snapshots.send(2n, 1, 5)).toBeUndefined();
     expect(snapshots.neededIndex).toBe(Infinity);
     return failed;
@@ -273,7 +279,13 @@ describe('an error while receiving a snapshot', () => {
     const writer = { writeChunk: write, finish: () => Promise.reject(error), abort: () => Promise.resolve() };
     const store = { receiveSnapshot: () => Promise.resolve(writer), openSnapshot: () => Promise.reject(error) };
     const transport = { sendSnapshot: () => Promise.reject(error) };
-    const snapshots = new Snapshots(store, transport, silentLogger, (failure) => failed.push(failure));
+    const snapshots = new Snapshots(
+      store,
+      transport,
+      silentLogger,
+      (failure) => failed.push(failure),
+      () => Promise.resolve(),
+    );
     const chunks = chunksThatEndWith(error);
     return snapshots.receive({ from: 2n, term: 1, chunks }).catch((reason: unknown) => reason);
   };
