@@ -88,7 +88,7 @@ export function mayLeaveElection({ recipe, options }: Service, error: unknown): 
 
 /**
  * Contract, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work."
- * Contract, Work during an outage: "Three losses are ordinary errors: that of an outer lock, that of a lock which the callback acquired with `steal`, and a stall."
+ * Contract, Work during an outage: "Three losses are ordinary errors: that of an outer lock, that of a lock which a job acquired with `steal`, and a stall."
  */
 export function isFailureOfWork(call: Call, now: number): boolean {
   return (

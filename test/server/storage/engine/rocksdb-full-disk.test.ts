@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,8 +10,11 @@ type Done = (error?: Error) => void;
 
 /** Imitates RocksDB on a full disk: the write fails, and `close` waits for free space. */
 vi.mock('rocksdb', () => ({
-  default: () => ({
-    open: (_options: object, done: Done) => done(),
+  default: (location: string) => ({
+    open(_options: object, done: Done) {
+      writeFileSync(join(location, '000003.log'), '');
+      done();
+    },
     batch: () => ({
       put: () => undefined,
       write: (_options: object, done: Done) => done(new Error('IO error: No space left on device')),
