@@ -38,10 +38,13 @@ export const LEVEL_RAISED = 'feature level raised: older releases cannot join th
  */
 export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
 
-/**
- * How long a member of an unknown release counts as late instead of down. It is below the SDK's default timeout of 5 s,
- * so that a call with a fallback for older clusters still succeeds if the member stays away.
- */
+interface Obstacle {
+  readonly refusal: string;
+  /** Set if the member may still connect in time. */
+  readonly isLate?: true;
+}
+
+/** How long a member of an unknown release counts as late instead of down. Requests wait for a late member. */
 const LATE_MEMBER_MS = 4_500;
 
 export class ClusterLevel {
@@ -82,7 +85,7 @@ export class ClusterLevel {
     if (applied.term !== raft.term) return 'later';
     if (this.#raised.term === raft.term && level <= this.#raised.level) return 'reached';
     const obstacle = this.#whyNot(level, isRepair);
-    if (obstacle !== undefined) return obstacle;
+    if (obstacle !== undefined) return obstacle.isLate ? 'later' : { refusal: obstacle.refusal };
     // Disconnected members may be restarting with an older release, so the others must be able to do without them.
     const isConnected = (id: NodeId): boolean => id === raft.id || transport.levelOf(id) !== undefined;
     if (!isRepair && !isQuorum(raft.conf.voters, isConnected)) return 'later';
@@ -92,10 +95,17 @@ export class ClusterLevel {
     return 'reached';
   }
 
+  /** Returns the refusal for a request that cannot wait any longer, if only late members keep the level below `level`. */
+  lateRefusal(level: number): string | undefined {
+    if (level <= this.#deps.state().machine.level) return undefined;
+    const obstacle = this.#whyNot(level, false);
+    return obstacle?.isLate === true ? obstacle.refusal : undefined;
+  }
+
   /** Returns why not all members, learners included, are known to support `level`, or undefined if all do. */
-  #whyNot(level: number, isRepair: boolean): Exclude<LevelResult, 'reached'> | undefined {
+  #whyNot(level: number, isRepair: boolean): Obstacle | undefined {
     const { raft, transport, peerLevels, features } = this.#deps;
-    let isAnyLate = false;
+    let late: Obstacle | undefined;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       const knows = id === raft.id ? features.known : transport.levelOf(id);
       if (knows !== undefined && knows < level) return { refusal: `${memberName(id)} runs an older release` };
@@ -103,11 +113,12 @@ export class ClusterLevel {
       const last = peerLevels.get(id);
       const absent = `${memberName(id)} is not connected, and`;
       if (last === undefined) {
-        if (this.#now - (this.#expectedSince.get(id) ?? this.#now) >= LATE_MEMBER_MS)
-          return { refusal: `${absent} the leader does not know its release: start or remove that member` };
-        isAnyLate = true;
+        const refusal = `${absent} the leader does not know its release: start or remove that member`;
+        const missingMs = this.#now - (this.#expectedSince.get(id) ?? this.#now);
+        if (missingMs >= LATE_MEMBER_MS) return { refusal };
+        late ??= { refusal, isLate: true };
       } else if (last < level) return { refusal: `${absent} last ran an older release` };
     }
-    return isAnyLate ? 'later' : undefined;
+    return late;
   }
 }

@@ -19,12 +19,18 @@ export interface ProposalRouterDeps extends ConfChangesDeps {
     ConfChangesDeps['raft'];
   readonly proposals: Proposals;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
-  readonly level: Pick<ClusterLevel, 'reach'>;
+  readonly level: Pick<ClusterLevel, 'reach' | 'lateRefusal'>;
   readonly admission?: Pick<WriteAdmission, 'admit'> | undefined;
   readonly boot: number;
   /** A forwarded proposal that the leader has not acknowledged for this long is probably lost, and is resent. */
   readonly resendMs: number;
 }
+
+/**
+ * A request stops waiting for a late member this long before its deadline. The client then has time for its fallback for
+ * older clusters, or gets an error that names the member instead of a timeout.
+ */
+const FALLBACK_MS = 500;
 
 export class ProposalRouter {
   readonly #deps: ProposalRouterDeps;
@@ -46,7 +52,7 @@ export class ProposalRouter {
     if (raft.role === 'leader') {
       let start = 0;
       for (const length of batchLengths(waiting)) {
-        this.#place(waiting.slice(start, start + length));
+        this.#place(waiting.slice(start, start + length), now);
         start += length;
       }
       return;
@@ -75,11 +81,18 @@ export class ProposalRouter {
   /** Retries rejected proposals and resends unacknowledged forwarded ones, which the leader deduplicates. */
   tick(now: number): void {
     const { raft, proposals, resendMs } = this.#deps;
-    proposals.retryRefused();
+    for (const proposal of proposals.retryRefused()) this.#limitLevelWait(proposal, now);
     this.#changes.tick();
     if (raft.role !== 'leader' && raft.leader !== 0n) {
       this.#forward(proposals.resend(raft.term, now - resendMs, now));
     }
+  }
+
+  /** Fails a proposal that the leader has put off, if it waits for a late member and its deadline is near. */
+  #limitLevelWait(proposal: Proposal, now: number): void {
+    if (proposal.deadline - now > FALLBACK_MS) return;
+    const refusal = this.#deps.level.lateRefusal(proposal.level);
+    if (refusal !== undefined) this.#deps.proposals.fail(proposal, oldMembers(refusal));
   }
 
   take(from: NodeId, forward: Forward): void {
@@ -132,15 +145,17 @@ export class ProposalRouter {
   }
 
   /** Appends the proposals as one log entry. */
-  #place(together: readonly Proposal[]): void {
+  #place(together: readonly Proposal[], now: number): void {
     const { proposals, level } = this.#deps;
     const needed = together[0]?.level ?? 0;
     const data = encodeBatch(together.map((proposal) => proposal.data));
     const result = needed === 0 ? 'reached' : level.reach(needed, this.#changes.isRepair(data, needed));
     if (result !== 'reached') {
       for (const proposal of together) {
-        if (result === 'later') proposals.putBack(proposal);
-        else proposals.fail(proposal, oldMembers(result.refusal));
+        if (result === 'later') {
+          proposals.putBack(proposal);
+          this.#limitLevelWait(proposal, now);
+        } else proposals.fail(proposal, oldMembers(result.refusal));
       }
       return;
     }

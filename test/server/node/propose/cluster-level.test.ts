@@ -248,3 +248,27 @@ describe('the first use of a feature in a new cluster whose third member is late
     expect(await cluster.run(result)).toMatch(expected);
   });
 });
+
+describe('a request with a short timeout that waits for a late member', () => {
+  it.each([
+    ['leader', 2_000],
+    ['follower', 2_000],
+    ['leader', 300],
+    ['follower', 300],
+  ])('is refused by the %s with the name of that member before %i ms have passed', async (role, timeoutMs) => {
+    const cluster = new NodeCluster(3);
+    cluster.releaseOf = () => NEW;
+    for (const early of [1n, 2n]) await cluster.start(early);
+    await cluster.untilLeader();
+    const leader = cluster.leader()?.node.id;
+    const follower = leader === 1n ? 2n : 1n;
+    const { kv } = cluster.member(role === 'leader' ? (leader ?? 0n) : follower);
+    const { header } = await cluster.run(kv.put(put('k', 'v')));
+    const deadline = cluster.clock.now() + timeoutMs;
+    const result = kv.compact(compact(header.revision), false, { deadline }).catch(String);
+    expect(await cluster.run(result)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
+    expect(cluster.clock.now()).toBeLessThan(deadline);
+    expect(cluster.clock.now()).toBeGreaterThanOrEqual(deadline - 500);
+    expect(levels(cluster)).toEqual([0, 0]);
+  });
+});
