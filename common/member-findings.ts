@@ -7,6 +7,9 @@
 /** The reason with which a stopped member refuses its peers' streams. They report it as the problem of that peer. */
 export const OTHER_HISTORY = "this member's log has another history than its cluster's";
 
+/** The code of the advisory about a member with the data of an earlier cluster. `doctor` reports it as critical. */
+export const DATA_LEFT_BEHIND = 'data-left-behind';
+
 /** The fields of each code. */
 interface Findings {
   'no-leader': { duration: string; obstacle: string };

@@ -1,12 +1,14 @@
 /**
  * Stops a member whose cluster turns out to be a second one. The guard applies from a restore, or from the bootstrap of
  * a single member, until enough members have joined. It probes the named members and the peers that dial this member.
- * Afterwards, neither cluster is known to be the wrong one, so the member only reports a second cluster that dials it.
+ * Afterwards, neither cluster is known to be the wrong one, so the member only reports a second cluster that dials it,
+ * or a member with the data from before this cluster's bootstrap.
  */
 import { createDeferred } from '#common/deferred.js';
-import { formatFinding } from '#common/member-findings.js';
+import { DATA_LEFT_BEHIND, formatFinding } from '#common/member-findings.js';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
+import type { Advisory } from '../lib/advisory.js';
 import { systemClock, type Timer } from '../lib/clock.js';
 import { choosePeerUrls } from '../membership/peers.js';
 import type { MemberInfo } from '../state/model/result.js';
@@ -22,7 +24,8 @@ import {
 import type { PeerDeps } from './cluster-info.js';
 import { PeerProbes } from './peer-probes.js';
 import { decide } from './rules/decide.js';
-import { isSameMember } from './rules/other-clusters.js';
+import { findLeftBehind } from './rules/left-behind.js';
+import { type DescribedPeer, isSameMember } from './rules/other-clusters.js';
 
 /** The interval of the regular probes. A member of another cluster that dials this member is probed at once. */
 const PROBE_INTERVAL_MS = 1_000;
@@ -42,6 +45,7 @@ export class SplitGuard {
   /** Returns the cluster's members. Set only while the guard runs. */
   #members: (() => readonly MemberInfo[]) | undefined;
   #rival: ClusterConflict | undefined;
+  #leftBehind: DescribedPeer | undefined;
   #timer: Timer | undefined;
   #stored: Promise<void> = Promise.resolve();
 
@@ -73,9 +77,24 @@ export class SplitGuard {
     return this.#guard?.members ?? [];
   }
 
-  /** Whether a second cluster can serve beside this member's confirmed cluster. */
-  get hasRival(): boolean {
-    return this.#rival !== undefined;
+  /** Whether a second cluster can serve beside this member's confirmed cluster, or a peer has the earlier data. */
+  get hasConflict(): boolean {
+    return this.#rival !== undefined || this.#leftBehind !== undefined;
+  }
+
+  /** Returns the report of a peer that has the data from before this cluster's bootstrap. */
+  advisories(): readonly Advisory[] {
+    if (this.#leftBehind === undefined) return [];
+    const { peerUrls, description } = this.#leftBehind;
+    const address = peerUrls.join();
+    return [
+      {
+        code: DATA_LEFT_BEHIND,
+        problem: 'a peer has the data of another cluster',
+        effect: `${address} has the data of the cluster ${hexId(description.clusterId)}, which lists members of this cluster. This cluster was bootstrapped on empty disks, so it lacks those keys and locks, and may repeat their fencing tokens`,
+        advice: `to return to that data, stop all members, move the data directories of this cluster away, start the member at ${address} once with --force-new-cluster, and add the others to it. To keep this cluster, stop the member at ${address}, and move its data directory away`,
+      },
+    ];
   }
 
   /** Returns the warning about a provisional or a second cluster, for the log and for `quoratectl doctor`. */
@@ -154,9 +173,10 @@ export class SplitGuard {
       isConfirmed: config.confirmCluster === clusterId,
     };
     const decision = decide({ kind: 'guarded', guard, members, ...own, ...this.#probes.responses() });
-    const hadRival = this.hasRival;
+    const hadRival = this.#rival !== undefined;
     this.#rival = decision.kind === 'report' ? decision.conflict : undefined;
-    if (this.hasRival && !hadRival) logger.error(this.warnings().join());
+    if (this.#rival !== undefined && !hadRival) logger.error(this.warnings().join());
+    if (guard === undefined) this.#checkLeftBehind(own.isConfirmed);
     if (guard === undefined || decision.kind === 'serve') return undefined;
     if (decision.kind === 'stop') this.stop();
     this.#probes.forgetNamed();
@@ -168,6 +188,17 @@ export class SplitGuard {
     if (decision.kind === 'stop') return this.#errorOf(guard, decision.conflict);
     if (guard.members.length > 0) logger.info('the restored cluster is no longer provisional');
     return undefined;
+  }
+
+  #checkLeftBehind(isConfirmed: boolean): void {
+    const { config, identity, logger } = this.#deps;
+    const { callers } = this.#probes.responses();
+    const member = { ...this.#own, identity, token: config.initialClusterToken, isConfirmed, callers };
+    const wasReported = this.#leftBehind !== undefined;
+    // A cluster that can serve has a report of its own.
+    this.#leftBehind = this.#rival === undefined ? findLeftBehind(member) : undefined;
+    if (wasReported) return;
+    for (const { problem, effect, advice } of this.advisories()) logger.error(problem, { effect, advice });
   }
 
   #errorOf({ origin }: ClusterGuard, { clusterId, peerUrls }: ClusterConflict): FatalError {

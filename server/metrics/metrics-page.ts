@@ -83,7 +83,7 @@ export class MetricsPage {
     const metrics = new MetricSet();
     this.#ofMember = metrics;
     this.#node = node;
-    this.#hasConflict = () => member.guard.hasRival;
+    this.#hasConflict = () => member.guard.hasConflict;
     const begin = (): void => this.grants.begin(node.machine);
     begin();
     node.onEvents(() => undefined, begin);

@@ -21,7 +21,7 @@ export interface MemberSources {
   readonly work: Pick<WorkMonitor, 'report'>;
   readonly store: MemberStore;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly guard: { readonly awaitedMembers: readonly unknown[]; readonly hasRival: boolean };
+  readonly guard: { readonly awaitedMembers: readonly unknown[]; readonly hasConflict: boolean };
   /** See `RestartCheck.problem`. */
   readonly restartProblem?: () => string | undefined;
   readonly heartbeatMs: number;

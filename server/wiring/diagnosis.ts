@@ -51,6 +51,7 @@ export function createDiagnosis(
       ...certificates.advisories(),
       ...openPeerPortAdvisories(config, node.machine.auth.isEnabled),
       ...memoryAdvisories(),
+      ...guard.advisories(),
     ],
     warnings: () => {
       const isEnabled = node.machine.auth.isEnabled || isEnablingAuth();

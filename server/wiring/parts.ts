@@ -1,5 +1,6 @@
 import type { ServerConfig } from '../config/config.js';
 import type { ProbeServer } from '../http/probe-server.js';
+import type { Advisory } from '../lib/advisory.js';
 import type { Clock } from '../lib/clock.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import type { Logger } from '../lib/logger.js';
@@ -34,7 +35,7 @@ export interface NodeParts {
   readonly clusterId: bigint;
   readonly store: MemberStore;
   readonly engine: string;
-  readonly guard: { warnings(): readonly string[] };
+  readonly guard: { warnings(): readonly string[]; advisories(): readonly Advisory[] };
   /** See `RestartCheck.problem`. */
   readonly restartProblem: () => string | undefined;
   readonly transport: GrpcPeerTransport;

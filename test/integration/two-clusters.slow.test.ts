@@ -434,3 +434,32 @@ describe.concurrent('a member on a restored volume', () => {
     expect(await site.identity('c')).not.toHaveProperty('logFault');
   });
 });
+
+describe('a member that returns with the data after the initial members have bootstrapped again', () => {
+  it('is reported until it stops, and the new cluster keeps serving', { timeout: 120_000 }, async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    const initial = { 'initial-cluster': `a=${site.urls.a},b=${site.urls.b}` };
+    const bootstrap = () => Promise.all([site.start('a', initial), site.start('b', initial)]);
+    const [first] = await bootstrap();
+    await write(first, 'earlier');
+    await site.add('c', first);
+    await site.stop(...NAMES);
+    await Promise.all([site.erase('a'), site.erase('b')]);
+    const [a] = await bootstrap();
+    const doctor = async () => (await runCtl(['doctor', '-o', 'raw', `--endpoints=${a.clientUrls[0]}`])).output;
+    const page = () => metrics(a.clientUrls[0]);
+    await write(a, 'later');
+    expect(await page()).toContain('quorate_cluster_conflict 0');
+
+    await site.start('c');
+    await site.logged('a', 'a peer has the data of another cluster');
+    await expect.poll(page, { timeout: 30_000 }).toContain('quorate_cluster_conflict 1');
+    await expect.poll(doctor, { timeout: 30_000 }).toContain('critical data-left-behind');
+    expect(await read(a)).toBe('later');
+
+    await site.stop('c');
+    await expect.poll(page, { timeout: 30_000 }).toContain('quorate_cluster_conflict 0');
+    await expect.poll(doctor, { timeout: 30_000 }).not.toContain('data-left-behind');
+  });
+});

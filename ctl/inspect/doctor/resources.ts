@@ -1,5 +1,5 @@
 /** Checks certificates, clocks, versions, voters and the members' own warnings. */
-import { parseFinding } from '#common/member-findings.js';
+import { DATA_LEFT_BEHIND, parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
@@ -142,13 +142,14 @@ function advisories(members: readonly MemberView[]): readonly Finding[] {
   );
   return [...new Map(reported.map(({ key, advisory }) => [key, advisory]))].map(([key, { problem, ...advisory }]) => {
     const names = reported.filter((one) => one.key === key).map(({ name }) => name);
+    const isCritical = advisory.code === DATA_LEFT_BEHIND;
     return {
-      level: 'warning',
+      level: isCritical ? 'critical' : 'warning',
       ...advisory,
       headline: problem,
       subjects: memberSubjects(...names),
       what: `${names.join(', ')}: ${problem}`,
-      isAdvisory: true,
+      ...(!isCritical && { isAdvisory: true }),
     };
   });
 }

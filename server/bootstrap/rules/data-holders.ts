@@ -47,7 +47,7 @@ export function withSighting(
   }
   const isKnown = others.length < holders.length;
   if (!hasOwnData(observer, peerUrls, response, isKnown)) return others;
-  const isSuperseded = hasNewToken(observer, response);
+  const isSuperseded = hasNewToken(observer.token ?? DEFAULT_CLUSTER_TOKEN, response);
   // The pods of a StatefulSet share their clients, so two clusters must not run there at once.
   if (isSuperseded && !shareAddress(observer.laterUrls, peerUrls)) return others;
   const name = response.members.find(isPolled)?.name || (/\/\/([^.:]+)/.exec(peerUrls.join())?.[1] ?? '');
@@ -59,7 +59,7 @@ export function withSighting(
  * mere difference proves nothing: added members need no token, and a running cluster's token can change. The default
  * token is never new, because the setting may have been lost with the disk.
  */
-function hasNewToken({ token = DEFAULT_CLUSTER_TOKEN }: Observer, { members, tokenMember }: Description): boolean {
+export function hasNewToken(token: string, { members, tokenMember }: Description): boolean {
   if (token === DEFAULT_CLUSTER_TOKEN) return false;
   return members.some(({ id, peerUrls }) => id === tokenMember && id !== memberIdOf(peerUrls, token));
 }
