@@ -1,10 +1,11 @@
 /** The `health`, `alarms`, `compact` and `hashes` commands. */
 import type { Alarm } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { requiredAddresses } from '../inspect/members.js';
+import { onlyLearnersFailure, requiredAddresses } from '../inspect/members.js';
 import { wholeNumber } from '../core/options.js';
 import { toFailure } from '../core/failure.js';
 import { formatDuration } from '../core/duration.js';
+import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
@@ -61,14 +62,21 @@ export const compact: Command = async ({ args, opts, cluster }) => {
   return doneView(`compacted the history before revision ${revision}`, { compactedRevision: revision });
 };
 
-/** Compares the members' history hashes at the highest revision that all of them have applied. */
-export const hashes: Command = async ({ cluster }) => {
+/** Compares the voters' history hashes at the highest revision that all of them have applied. Learners serve no hash. */
+export const hashes: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   const addresses = await requiredAddresses(await cluster());
-  const states = await Promise.all(addresses.map((endpoint) => admin.maintenance.status({ endpoint })));
-  const revision = Math.min(...states.map(({ header }) => header.revision));
+  const states = await Promise.all(
+    addresses.map(async (member) => ({ member, ...(await admin.maintenance.status({ endpoint: member })) })),
+  );
+  const voters = states.filter(({ isLearner }) => !isLearner);
+  const learners = states.filter(({ isLearner }) => isLearner).map(({ member }) => member);
+  if (voters.length === 0) throw onlyLearnersFailure(learners);
+  if (learners.length > 0)
+    output.note(oneLine(`not compared, because a learner serves no hash: ${learners.join(', ')}`));
+  const revision = Math.min(...voters.map(({ header }) => header.revision));
   const rows = await Promise.all(
-    addresses.map(async (member) => {
+    voters.map(async ({ member }) => {
       const { hash } = await admin.maintenance.hash(member, { revision });
       return { member, hash: hash.toString(16).padStart(8, '0') };
     }),

@@ -83,7 +83,7 @@ export const replace: Command = async ({ args, cluster }) => {
   const result = await remaining.members.add(peerUrls, { learner: former.isLearner }).catch((error: unknown) => {
     const { exit, message } = toFailure(error);
     throw new Failure(exit, `member ${former.id} was removed, but adding its replacement failed: ${message}`, {
-      hint: `continue with \`quoratectl members add ${peerUrls.join(',')}\``,
+      hint: `continue with \`quoratectl members add ${peerUrls.join(',')}${former.isLearner ? ' --learner' : ''}\``,
       cause: error,
     });
   });
@@ -126,6 +126,15 @@ export const lead: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const member = findMember(args[0] ?? '', await admin.members.list());
   const wasMoved = await admin.members.moveLeader(member.id).catch((error: unknown) => {
+    if (isQuorateError(error, 'BAD_TRANSFEREE')) {
+      throw new Failure('failed', oneLine(`${memberLabel(member)} is a learner, and only a voter can lead`), {
+        code: error.code,
+        outcome: error.outcome,
+        hint: member.isLearner
+          ? `run \`quoratectl members promote ${member.id}\` first`
+          : 'it becomes a voter when it has started and caught up',
+      });
+    }
     if (!isQuorateError(error, 'NO_LEADER')) throw error;
     throw new Failure('unavailable', 'the cluster has no leader', {
       hint: 'run `quoratectl doctor` to find the cause',

@@ -14,6 +14,16 @@ export function nonVoterIds(report: MemberReport | undefined): ReadonlySet<strin
   return new Set(report.role === 'learner' ? [...peers, report.header.memberId] : peers);
 }
 
+export const LEARNER_PROBLEM = 'a learner, which does not serve the member list';
+
+/** Returns the error of a command that needs a voter, if all of its endpoints are learners. */
+export function onlyLearnersFailure(addresses: readonly string[]): Failure {
+  const problems = addresses.map((address) => `${address}: ${LEARNER_PROBLEM}`);
+  return new Failure('unavailable', `no voter is reachable: ${problems.join('; ')}`, {
+    hint: 'add a voter to --endpoints',
+  });
+}
+
 /** Returns the `host:port` of each valid URL. Skips Unix sockets: on this machine, the path may be another server's. */
 export function addressesOf(urls: readonly string[]): readonly string[] {
   return urls.flatMap((url) => {

@@ -3,7 +3,7 @@ import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quo
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { formatId } from '#common/format.js';
 import type { ClusterAccess } from '../cluster.js';
-import { addressesOf, addressesToDial, nonVoterIds } from '../members.js';
+import { addressesOf, addressesToDial, LEARNER_PROBLEM, nonVoterIds, onlyLearnersFailure } from '../members.js';
 import { Failure, toFailure, ignore, ignoreUnimplemented } from '../../core/failure.js';
 import { CERTIFICATE_ADVICE } from './finding.js';
 import type { ClusterView, MemberView } from './cluster-view.js';
@@ -112,9 +112,8 @@ const clusterOf = ({ status }: Reply): string => status.header.clusterId;
 const progressOf = ({ status }: Reply): number => status.raftAppliedIndex;
 
 function noMemberFailure(results: readonly QueryResult[]): Failure {
-  const problems = results.map((one) =>
-    isReply(one) ? { ...one, problem: 'a learner, which does not serve the member list', isDenied: false } : one,
-  );
+  if (results.every(isReply)) return onlyLearnersFailure(results.map(({ address }) => address));
+  const problems = results.map((one) => (isReply(one) ? { ...one, problem: LEARNER_PROBLEM, isDenied: false } : one));
   const detail = problems.map(({ address, problem }) => `${address}: ${problem}`).join('; ');
   if (problems.some(({ isDenied }) => isDenied)) {
     return new Failure('denied', detail, { hint: 'log in with --user NAME and --password-file FILE' });

@@ -158,19 +158,26 @@ function cutOff({ name, report }: MemberView): Finding | undefined {
 }
 
 /** Reports a member that fails `/readyz`. A hung disk is critical, as is one whose syncs complete that slowly. */
-function notReady({ name, report }: MemberView): Finding | undefined {
+function notReady({ id, name, report }: MemberView): Finding | undefined {
   const { failedChecks = [], diskWaitMs = 0 } = report ?? {};
   if (failedChecks.length === 0) return undefined;
   const isOnlyLearner = failedChecks.every((check) => check.name === 'voter');
-  const isHung = !isOnlyLearner && diskWaitMs > ELECTION_MS;
-  return {
-    level: isOnlyLearner ? 'hint' : isHung ? 'critical' : 'warning',
+  const isHung = diskWaitMs > ELECTION_MS;
+  const finding: Finding = {
+    level: isHung ? 'critical' : 'warning',
     code: 'member-not-ready',
     headline: `${shortName(name)} is not ready`,
     subjects: memberSubjects(name),
     what: `${name} is not ready: ${[...new Set(failedChecks.map(({ problem }) => problem))].join('; ')}`,
     effect: 'load balancers avoid this member, and the cluster may tolerate fewer failures',
     advice: isHung ? 'check the disk of this member' : 'if this persists, check the log of this member',
+  };
+  if (!isOnlyLearner) return finding;
+  return {
+    ...finding,
+    level: 'hint',
+    effect: 'it is a learner, so load balancers avoid it, and it does not count toward the quorum',
+    advice: `a new voter is promoted when it has caught up. If it was added with --learner, and should vote: \`quoratectl members promote ${id}\``,
   };
 }
 
