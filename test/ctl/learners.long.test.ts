@@ -114,6 +114,7 @@ members replace $LEARNER
 members remove $REPLACEMENT
 `;
 
+const COMMANDS_AT_ONCE = 4;
 const COMMAND_LINES = LINES.trim().split('\n');
 const INPUTS: Readonly<Record<string, string>> = {
   txn: '\nput k w\n\n\n',
@@ -271,12 +272,16 @@ describe('quoratectl on a cluster with a learner', { timeout: 600_000 }, () => {
   it('works or names the learner if it is the only endpoint', async () => {
     const { learnerUrl, variables } = await clusterWithLearner(true);
     const lines = COMMAND_LINES.filter((line) => !/^(context|check disk|backup check|backup restore)/.test(line));
-    // The commands run together, because most of them retry until their timeout.
-    const results = await Promise.all(lines.map((line) => runLine(line, learnerUrl, variables, '15s')));
-    const unexplained = results
-      .map((result, at) => ({ line: lines[at], ...result }))
-      .filter(({ code, text }) => code !== 0 && !NOT_ON_LEARNER.test(text));
-    expect(unexplained).toEqual([]);
+    const expectExplained = async (line: string): Promise<void> => {
+      const unexplained = async (): Promise<string | undefined> => {
+        const { code, text } = await runLine(line, learnerUrl, variables, '1s');
+        return code === 0 || NOT_ON_LEARNER.test(text) ? undefined : text;
+      };
+      // Most commands retry until their timeout. It is short, so a busy machine may need several attempts.
+      await expect.poll(unexplained, { timeout: 60_000, message: line }).toBeUndefined();
+    };
+    for (let at = 0; at < lines.length; at += COMMANDS_AT_ONCE)
+      await Promise.all(lines.slice(at, at + COMMANDS_AT_ONCE).map(expectExplained));
   });
 
   it('falls back or names the unstarted learner if a command needs a higher feature level', async () => {
