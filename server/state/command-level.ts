@@ -24,6 +24,16 @@ export function levelOf(command: Command): number {
   return isSecure ? SECURE_PEERS_LEVEL : (commandFacts(command)?.level ?? 0);
 }
 
+/**
+ * Returns whether the SDK gets the same result with older commands if the cluster refuses this one. That holds for
+ * `kv.add`, which alone sets `reportBounds`, and for a transaction that releases a lock.
+ */
+export function hasFallback(command: Command): boolean {
+  if (command.kind !== 'txn') return false;
+  const ops = [...command.success, ...command.failure];
+  return ops.some((op) => op.kind === 'release' || (op.kind === 'add' && op.reportBounds));
+}
+
 /** Returns the feature level of an acquire request, or of a stored holder. */
 function levelOfAcquire({ names, steals }: Pick<NewRequest, 'names' | 'steals'>): number {
   return steals === true || names.length > NAMES_PER_SMALL_ENTRY_MAX ? STEAL_AND_LARGE_LOCK_LEVEL : 0;

@@ -128,7 +128,7 @@ async function startMember(name: string, folder: string, peerUrl: string, flags 
   const urls = { 'listen-client-urls': await url(), 'listen-peer-urls': peerUrl };
   const config = createConfig({ name, 'data-dir': join(folder, name), ...urls, ...flags });
   const server = await startServer(config, { logger: silentLogger });
-  onTestFinished(async () => void (await server.stop()));
+  onTestFinished(() => server.stop());
   return server;
 }
 
@@ -271,7 +271,10 @@ describe('quoratectl on a cluster with a learner', { timeout: 600_000 }, () => {
 
   it('works or names the learner if it is the only endpoint', async () => {
     const { learnerUrl, variables } = await clusterWithLearner(true);
-    const lines = COMMAND_LINES.filter((line) => !/^(context|check disk|backup check|backup restore)/.test(line));
+    // The omitted commands need no cluster, or need the result of an earlier write.
+    const lines = COMMAND_LINES.filter(
+      (line) => !/^(context|leases revoke-all|check disk|backup check|backup restore)/.test(line),
+    );
     const expectExplained = async (line: string): Promise<void> => {
       const unexplained = async (): Promise<string | undefined> => {
         const { code, text } = await runLine(line, learnerUrl, variables, '1s');

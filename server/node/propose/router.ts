@@ -5,7 +5,9 @@
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogIndex, NodeId } from '../../raft/types.js';
+import { hasFallback } from '../../state/command-level.js';
 import type { ClusterLevel } from './cluster-level.js';
+import { decodeCommand } from '../codec/command-codec.js';
 import { batchLengths, encodeBatch } from '../codec/entry-batch.js';
 import { SeenForwards } from './forwards.js';
 import { LIMITS } from '../limits.js';
@@ -26,11 +28,8 @@ export interface ProposalRouterDeps extends ConfChangesDeps {
   readonly resendMs: number;
 }
 
-/**
- * A request stops waiting for a late member this long before its deadline. The client then has time for its fallback for
- * older clusters, or gets an error that names the member instead of a timeout.
- */
-const FALLBACK_MS = 500;
+/** A request stops waiting for a late member this long before its deadline, so that its error names the member. */
+const REFUSAL_MARGIN_MS = 500;
 
 export class ProposalRouter {
   readonly #deps: ProposalRouterDeps;
@@ -88,11 +87,13 @@ export class ProposalRouter {
     }
   }
 
-  /** Fails a proposal that the leader has put off, if it waits for a late member and its deadline is near. */
+  /** Fails a proposal that the leader has put off, if it waits for a late member and should not wait longer. */
   #limitLevelWait(proposal: Proposal, now: number): void {
-    if (proposal.deadline - now > FALLBACK_MS) return;
     const refusal = this.#deps.level.lateRefusal(proposal.level);
-    if (refusal !== undefined) this.#deps.proposals.fail(proposal, oldMembers(refusal));
+    if (refusal === undefined) return;
+    const isDue = proposal.deadline - now <= REFUSAL_MARGIN_MS;
+    if (isDue || hasFallback(decodeCommand(proposal.data).command))
+      this.#deps.proposals.fail(proposal, oldMembers(refusal));
   }
 
   take(from: NodeId, forward: Forward): void {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Features } from '../../../../server/node/options.js';
 import { NodeCluster, type RunningMember } from '../node-cluster.js';
-import { compact, put } from '../requests.js';
+import { compact, put, txn } from '../requests.js';
 
 const release = (known: number): Features => ({ known, levelOf: ({ kind }) => (kind === 'compact' ? 1 : 0) });
 const OLD = release(0);
@@ -270,5 +270,29 @@ describe('a request with a short timeout that waits for a late member', () => {
     expect(cluster.clock.now()).toBeLessThan(deadline);
     expect(cluster.clock.now()).toBeGreaterThanOrEqual(deadline - 500);
     expect(levels(cluster)).toEqual([0, 0]);
+  });
+});
+
+describe('an addition while a member is late', () => {
+  it.each([1n, 2n])('is refused by member %s without the wait, so that the SDK falls back in time', async (id) => {
+    const cluster = new NodeCluster(3);
+    cluster.releaseOf = () => ({ known: 1, levelOf: ({ kind }) => (kind === 'txn' ? 1 : 0) });
+    for (const early of [1n, 2n]) await cluster.start(early);
+    await cluster.untilLeader();
+    const { kv } = cluster.member(id);
+    await cluster.run(kv.put(put('k', 'v')));
+    const add = {
+      kind: 'add',
+      key: 'n',
+      delta: 1,
+      min: undefined,
+      max: undefined,
+      lease: 0n,
+      reportBounds: true,
+    } as const;
+    const sentAt = cluster.clock.now();
+    const result = kv.txn(txn({ success: [add] })).catch(String);
+    expect(await cluster.run(result)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
+    expect(cluster.clock.now() - sentAt).toBeLessThan(300);
   });
 });
