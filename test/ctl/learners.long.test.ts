@@ -217,7 +217,7 @@ const WITH_ANY_LEARNER: Expected = {
   'members lead $LEARNER': [1, /is a learner, and only a voter can lead\n.*members promote/],
   'members add $SPARE --learner': [1, /too many learners: 1 of at most 1/],
 };
-const NOT_ON_LEARNER = /A learner serves only|not supported for learner|no voter is reachable/;
+const NOT_ON_LEARNER = /A learner serves only|not on learner|not supported for learner|no voter is reachable/;
 const WITH_RUNNING_LEARNER: Expected = {
   ...WITH_ANY_LEARNER,
   doctor: [0, /does not count toward the quorum\n.*members promote/],
