@@ -60,12 +60,18 @@ const WAIT_AT_GATE = `
           HINT = 'Run the transaction again.';
       END IF;`;
 
+/** An installation may have revoked these functions. Its roles can still make exclusive claims, which need only the row. */
+const CAN_USE_GATE = `(has_function_privilege('pg_try_advisory_lock(bigint)'::regprocedure, 'EXECUTE')
+      AND has_function_privilege('pg_advisory_unlock(bigint)'::regprocedure, 'EXECUTE'))`;
+
 /**
  * Takes the gate only if it is in use. A transaction may claim any number of fences, and holding a gate for each would fill
  * PostgreSQL's lock table. A transaction that has claimed the fence must not queue behind those that wait for it.
  */
 const OUTLAST_SHARED_CLAIMS = `
-    IF NOT (CASE WHEN pg_try_advisory_lock(gate) THEN pg_advisory_unlock(gate) ELSE ${isClaimed('name')} END) THEN${WAIT_AT_GATE}
+    IF ${CAN_USE_GATE} THEN
+      IF NOT (CASE WHEN pg_try_advisory_lock(gate) THEN pg_advisory_unlock(gate) ELSE ${isClaimed('name')} END) THEN${WAIT_AT_GATE}
+      END IF;
     END IF;`;
 
 const CLAIM = `
@@ -103,6 +109,9 @@ const CLAIM_SHARED = `
     is_first boolean;
     highest bigint;
   BEGIN${CHECK_ARGUMENTS}
+    IF NOT ${CAN_USE_GATE} THEN
+      RAISE insufficient_privilege USING MESSAGE = 'a shared claim needs EXECUTE on pg_try_advisory_lock and pg_advisory_unlock';
+    END IF;
     LOOP
       ${READ_MARK};
       EXIT WHEN highest > token OR ${isClaimed('name')};

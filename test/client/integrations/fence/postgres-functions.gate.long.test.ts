@@ -172,6 +172,18 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
   });
   afterAll(() => Promise.all(pools.map((pool) => pool.end())));
 
+  it('makes exclusive claims, and rejects shared ones, where the advisory lock functions are revoked', async () => {
+    await open({ user: 'postgres', database: 'postgres' }).query('CREATE DATABASE revoked OWNER app');
+    await open({ user: 'postgres', database: 'revoked' }).query(
+      'REVOKE EXECUTE ON FUNCTION pg_try_advisory_lock(bigint), pg_advisory_unlock(bigint) FROM PUBLIC',
+    );
+    const pool = open({ database: 'revoked' });
+    await pool.query(`${fence.postgresFenceSql}; ${CONDITIONS}`);
+    expect(await transact(pool, [claim(1), 'INSERT INTO accounts VALUES (1)'], 'BEGIN')).toBe(DONE);
+    expect(await transact(pool, [MAINTAIN, DEPOSIT], 'BEGIN')).toBe(DONE);
+    expect(await transact(pool, [shared(1)], 'BEGIN')).toBe('42501');
+  });
+
   describe.each<[string, string, () => PoolConfig]>([
     ['at READ COMMITTED', 'BEGIN', () => ({})],
     ['at REPEATABLE READ', 'BEGIN ISOLATION LEVEL REPEATABLE READ', () => ({})],
