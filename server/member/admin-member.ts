@@ -56,8 +56,8 @@ export class AdminMember implements Admin {
   #hashing = 0;
   #listings: { readonly since: number; readonly count: number; readonly bytes: Promise<number> } | undefined;
 
-  constructor({ node, store, clock, heap, clusterId, requests, removed }: AdminMemberDeps) {
-    this.#openMemoryBackup = () => openMemoryBackup({ node, clock, heap, clusterId });
+  constructor({ node, store, clock, heap, requests, removed }: AdminMemberDeps) {
+    this.#openMemoryBackup = () => openMemoryBackup({ node, clock, heap, store });
     this.#node = node;
     this.#store = store;
     this.#clock = clock;

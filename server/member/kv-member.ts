@@ -78,7 +78,7 @@ export class KvMember implements Member, WatchSource {
     this.#hotPrefixes = new HotPrefixes(clock);
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
     this.#requests = new Requests({ node, clock, clusterId });
-    this.admin = new AdminMember({ node, store, clock, heap, clusterId, requests: this.#requests, removed });
+    this.admin = new AdminMember({ node, store, clock, heap, requests: this.#requests, removed });
     this.recipes = new RecipeIndex(node, clock);
     this.keyspace = new KeyspaceMember({ node, store, clock, requests: this.#requests, recipes: this.recipes });
     this.replies = new Replies(node, this.#ranges, (revision) => this.header(revision));

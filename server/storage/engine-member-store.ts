@@ -15,7 +15,15 @@ import type { MemberIdentity } from './data-dir/identity.js';
 import * as keys from './codec/keys.js';
 import { scanLog } from './log-scan.js';
 import { openBackupOf, type StateHost } from './etcd-snapshot/backup.js';
-import type { AppliedBatch, AppliedPoint, LoadedMember, MemberStore, SaveBatch } from './member-store.js';
+import { openBackupOfWrites } from './etcd-snapshot/backup-of-writes.js';
+import type {
+  AppliedBatch,
+  AppliedPoint,
+  LoadedMember,
+  MemberStore,
+  SaveBatch,
+  StateInMemory,
+} from './member-store.js';
 import type { BackupReader, SnapshotReader, SnapshotWriter, StateRecords, StoredRevision } from './member-store.js';
 import { RangeCleaner } from './engine/range-cleaner.js';
 import { ReadGuard } from './read-guard.js';
@@ -209,6 +217,10 @@ export class EngineMemberStore implements MemberStore {
   async openBackup(): Promise<BackupReader> {
     if (this.#isSaving) await this.#saved();
     return openBackupOf(this.#engine, this.#opened.clusterId, () => this.#generation, this.#host);
+  }
+
+  openMemoryBackup(state: StateInMemory): Promise<BackupReader> {
+    return openBackupOfWrites(state, this.#opened.clusterId);
   }
 
   isDamaged(): Promise<boolean> {

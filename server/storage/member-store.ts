@@ -104,6 +104,14 @@ export interface BackupReader {
   close(): Promise<void>;
 }
 
+export interface StateInMemory {
+  readonly applied: AppliedPoint;
+  /** Returns the records in the order of the state's tables. Each call must return the same records. */
+  readonly writes: () => Iterable<StateWrite>;
+  /** Awaited before each slice of records. If it rejects, the backup fails. */
+  readonly pause: () => Promise<void>;
+}
+
 /** Stages an incoming snapshot next to the live state. Nothing becomes visible until the store installs it. */
 export interface SnapshotWriter {
   /**
@@ -135,6 +143,8 @@ export interface MemberStore {
   openSnapshot(): Promise<SnapshotReader>;
   /** Opens a backup. It scans the whole state once before it resolves, to compute the layout of the file. */
   openBackup(): Promise<BackupReader>;
+  /** Opens a backup of a state in memory, without reading the disk. */
+  openMemoryBackup(state: StateInMemory): Promise<BackupReader>;
   /** Checks whether a file that a restart needs is missing or short. The member's memory may then be the last copy. */
   isDamaged(): Promise<boolean>;
   /** Starts to receive a snapshot, and aborts any previous one that is not installed yet. */

@@ -9,15 +9,14 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { KEY_BYTES, stringBytes } from '../../state/heap-bytes.js';
 import type { Applied, StateWrite } from '../../state/model/result.js';
-import { openBackupOfWrites } from '../../storage/etcd-snapshot/backup-of-writes.js';
-import type { BackupReader } from '../../storage/member-store.js';
+import type { BackupReader, MemberStore } from '../../storage/member-store.js';
 import { StateImage } from './state-image.js';
 
 export interface MemoryBackupDeps {
   readonly node: RaftNode;
   readonly clock: Pick<Clock, 'defer'>;
   readonly heap: HeapAccount;
-  readonly clusterId: bigint;
+  readonly store: Pick<MemberStore, 'openMemoryBackup'>;
 }
 
 /** The heap of the image for each key, lease and lock. */
@@ -26,7 +25,7 @@ const POINTER_BYTES = 8;
 const COORDINATION_WRITES = new Set<StateWrite['kind']>(['putLease', 'deleteLease', 'putGrant', 'deleteGrant']);
 
 /** Opens a backup of the state that the node has applied. The reader fails with TOO_MANY_REQUESTS or LEADER_CHANGED. */
-export async function openMemoryBackup({ node, clock, heap, clusterId }: MemoryBackupDeps): Promise<BackupReader> {
+export async function openMemoryBackup({ node, clock, heap, store }: MemoryBackupDeps): Promise<BackupReader> {
   if (!node.isServing) throw stateReplaced();
   const { machine, appliedPoint: applied } = node;
   const image = new StateImage(machine);
@@ -69,7 +68,7 @@ export async function openMemoryBackup({ node, clock, heap, clusterId }: MemoryB
   const unsubscribe = node.stateListeners.follow({ applied: countReplaced, discarded: () => end(stateReplaced()) });
   try {
     await image.collect(machine, pause);
-    return { ...(await openBackupOfWrites({ applied, writes: () => image.writes(), pause }, clusterId)), close };
+    return { ...(await store.openMemoryBackup({ applied, writes: () => image.writes(), pause })), close };
   } catch (error) {
     await close();
     throw error;

@@ -1,19 +1,10 @@
 /** Builds a backup from records in memory, by encoding them as the engine would store them. */
-import type { StateWrite } from '../../state/model/result.js';
 import { encodeApplied } from '../codec/codec.js';
 import { appliedSubkey } from '../codec/keys.js';
 import { stateOp, statePut } from '../codec/record-ops.js';
 import { type EngineIterator, engineLimits, type EngineOp, type Pair } from '../engine/engine.js';
-import type { AppliedPoint, BackupReader } from '../member-store.js';
+import type { BackupReader, StateInMemory } from '../member-store.js';
 import { openBackup } from './backup.js';
-
-export interface StateInMemory {
-  readonly applied: AppliedPoint;
-  /** Returns the records in the order of the state's tables. Each call must return the same records. */
-  readonly writes: () => Iterable<StateWrite>;
-  /** Awaited before each slice of records. If it rejects, the backup fails. */
-  readonly pause: () => Promise<void>;
-}
 
 /** The reader holds no resource, so it need not be closed. */
 export function openBackupOfWrites(state: StateInMemory, clusterId: bigint): Promise<BackupReader> {

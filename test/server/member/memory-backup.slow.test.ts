@@ -125,7 +125,7 @@ it('a backup from memory has the state at its start, whatever is written and com
   const paused: (() => void)[] = [];
   const defer = vi.fn<(resume: () => void) => void>((resume) => void paused.push(resume));
   const heap = new HeapAccount();
-  const opening = openMemoryBackup({ node, clock: { defer }, heap, clusterId: 1n });
+  const opening = openMemoryBackup({ node, clock: { defer }, heap, store: member.store });
   await propose(...manyKeys(5_000, 'new'), put('updated', '3'), put('updated', '4'), put('last', 'again'));
   await propose(del('k9', 'l'), put('new', 'v'), revoke(5n), grant(9n, TTL_MS));
   await propose({ kind: 'changeAuth', change: { kind: 'deleteUser', name: 'alice' } }, compact(node.machine.revision));
@@ -143,7 +143,8 @@ it('a backup from memory fails and frees its data if the values that writes repl
   await propose(...manyKeys(2_000, 'v'.repeat(1_000)));
   const heap = new HeapAccount(128 * 2 ** 20);
   heap.track(() => ({ heapBytes: heap.limitBytes, deletableKeys: 0 }));
-  const open = () => openMemoryBackup({ node: member.node, clock: { defer: queueMicrotask }, heap, clusterId: 1n });
+  const open = () =>
+    openMemoryBackup({ node: member.node, clock: { defer: queueMicrotask }, heap, store: member.store });
   const backup = await open();
   await propose(...manyKeys(2_000, 'new'));
   expect(heap.reservedBytes).toBe(0);
