@@ -1,5 +1,6 @@
 /** Startup step 1: opens the data directory. If it is empty, the member first bootstraps or joins a cluster. */
-import { rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { createDeferred } from '#common/deferred.js';
 import { openThreadedBackup } from '../backup/open-backup.js';
 import type { ServerConfig } from '../config/config.js';
@@ -9,8 +10,10 @@ import { openDataDirectory, resolveLinks } from '../storage/data-dir/data-direct
 import { type IdentityFile, MemoryIdentityFile, readIdentity } from '../storage/data-dir/identity.js';
 import { KeptIdentityFile } from '../storage/data-dir/kept-identity.js';
 import type { Engine } from '../storage/engine/engine.js';
+import { affectsReads } from '../storage/engine/files/restart-files.js';
 import { MemoryDisk } from '../storage/engine/memory-disk.js';
 import { MemoryEngine } from '../storage/engine/memory-engine.js';
+import { ifExists } from '../storage/files.js';
 import type { MemberStore } from '../storage/member-store.js';
 import { openMemberStore } from '../storage/open-member-store.js';
 import { RestartCheck } from '../storage/restart-check.js';
@@ -45,7 +48,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   const deps = { certificates: certificates.peer, peerPort, resolveSrv, readScale, discardData, signal, clock, logger };
   const { identity, bootstrap } = await bootstrapOrJoin(config, engine.name, identityFile, deps);
   const corruption = createDeferred<Error>();
-  const isDamaged = async (): Promise<boolean> => (await restartCheck?.isEngineDamaged()) === true;
+  const isDamaged = async (): Promise<boolean> => (await restartCheck?.findEngineDamage()) !== undefined;
   const store = await openMemberStore({
     engine,
     identityFile,
@@ -55,6 +58,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
     pause: () => yieldToEventLoop(systemClock),
     onCorruption: corruption.resolve,
     isDamaged,
+    hasDamagedTable: async () => affectsReads(await restartCheck?.findEngineDamage()),
     snapshotOpened: () => stats.snapshotOpened(),
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),
@@ -85,10 +89,14 @@ async function openDisk(config: ServerConfig, context: StartContext): Promise<Op
     read: () => file.read(),
     write: (text) => calls.watch(file.write(text)),
   });
-  const location = directory.engineLocation(engine);
-  const discardData = (): Promise<void> => rm(location, { recursive: true, force: true });
-  const opened = createEngine(engine, await resolveLinks(location), { calls });
-  const paths = { configured: configuredDataDir, resolved: await resolveLinks(directory.path) };
+  const location = await resolveLinks(directory.engineLocation(engine));
+  // The directory itself stays, because it can be a mount point or the target of a link.
+  const discardData = async (): Promise<void> => {
+    for (const name of (await ifExists(readdir(location))) ?? [])
+      await rm(join(location, name), { recursive: true, force: true });
+  };
+  const opened = createEngine(engine, location, { calls });
+  const paths = { configured: configuredDataDir, resolved: await resolveLinks(directory.path), engine: location };
   const restartCheck = new RestartCheck({ engine: opened, identityFile, paths, clock, logger });
   return { engine: opened, identityFile, discardData, restartCheck };
 }

@@ -17,10 +17,10 @@ const ADVICE =
   'Do not stop this member: save a backup now with quoratectl snapshot save, and then replace the member. Find the program that changes its data directory';
 
 export interface RestartCheckDeps {
-  readonly engine: Pick<Engine, 'findDamage' | 'repairFiles'>;
+  readonly engine: Pick<Engine, 'name' | 'findDamage' | 'repairFiles'>;
   readonly identityFile: KeptIdentityFile;
-  /** The data directory as it is configured, and with its symbolic links resolved at startup. */
-  readonly paths: { readonly configured: string; readonly resolved: string };
+  /** The data directory as it is configured, and it and the engine's directory with their links resolved at startup. */
+  readonly paths: { readonly configured: string; readonly resolved: string; readonly engine: string };
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly logger: Logger;
 }
@@ -44,8 +44,8 @@ export class RestartCheck {
   }
 
   /** Checks the engine's files now, for a reader that must not rely on damaged ones. */
-  async isEngineDamaged(): Promise<boolean> {
-    return (await this.#deps.engine.findDamage?.().catch(() => this.#problem)) !== undefined;
+  async findEngineDamage(): Promise<string | undefined> {
+    return this.#deps.engine.findDamage?.().catch(() => this.#problem);
   }
 
   /** Call it when the member has loaded its data. */
@@ -94,8 +94,13 @@ export class RestartCheck {
     const identity = await identityFile.check();
     if (identity !== 'intact')
       return `${join(paths.resolved, IDENTITY_FILE)} ${identity === 'short' ? 'is missing or short' : 'was overwritten'}`;
-    if ((await resolveLinks(paths.configured)) === paths.resolved) return undefined;
-    return `${resolve(paths.configured)} no longer leads to the data in ${paths.resolved}`;
+    const links = [
+      [paths.configured, paths.resolved],
+      [join(paths.resolved, engine.name), paths.engine],
+    ] as const;
+    for (const [path, target] of links)
+      if ((await resolveLinks(path)) !== target) return `${resolve(path)} no longer leads to the data in ${target}`;
+    return undefined;
   }
 
   async #repair(): Promise<void> {

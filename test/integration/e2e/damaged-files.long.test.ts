@@ -124,6 +124,29 @@ describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb()
       expect(await keysAfterStart(restored)).toEqual(all);
     });
 
+    it.concurrent('reads old revisions although its WAL was emptied', async ({ expect }) => {
+      const directory = copyOfTemplate();
+      const { client, stop, metrics } = await start(directory);
+      const { revision } = await client.kv.put('key', 'old');
+      await client.kv.put('key', 'new');
+      for (const name of filesIn(directory)) if (name.endsWith('.log')) fs.truncateSync(join(directory, name));
+      await expect.poll(metrics).toContain('\nquorate_restart_files_damaged 1\n');
+      expect((await client.kv.get('key', { revision }))?.text()).toBe('old');
+      await stop();
+    });
+
+    it.concurrent("reports a deleted link to the engine's directory", async ({ expect }) => {
+      const directory = copyOfTemplate();
+      const link = join(directory, engine);
+      fs.renameSync(link, `${directory}.engine`);
+      fs.symlinkSync(`${directory}.engine`, link);
+      const { member, stop, metrics } = await start(directory);
+      fs.unlinkSync(link);
+      await expect.poll(metrics).toContain('\nquorate_restart_files_damaged 1\n');
+      expect(member.logTail()).toContain(`${link} no longer leads to the data`);
+      await stop();
+    });
+
     it.concurrent('changes no file of a volume that is mounted late', async ({ expect }) => {
       const [directory, volume] = [newDirectory(), copyOfTemplate()];
       const { member, client, stop } = await start(directory);

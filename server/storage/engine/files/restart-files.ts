@@ -11,6 +11,13 @@ import type { Manifest } from './manifest.js';
 /** The header of a WAL record has its length and type, so it is never all zeros. */
 const RECORD_HEADER_BYTES = 7;
 
+const WAL_DAMAGE = 'a write-ahead log (*.log)';
+
+/** Checks a result of `findDamage`. It names a WAL only if all tables are complete, and an open engine reads no WAL. */
+export function affectsReads(damage: string | undefined): boolean {
+  return damage !== undefined && !damage.startsWith(WAL_DAMAGE);
+}
+
 export class RestartFiles {
   readonly #folder: EngineFolder;
   readonly #wal: LiveWal;
@@ -78,7 +85,7 @@ export class RestartFiles {
   }
 
   async #findWalDamage(manifest: Manifest, synced: number): Promise<string | undefined> {
-    const damage = `a write-ahead log (*.log) in ${this.#folder.path} was emptied, truncated or replaced`;
+    const damage = `${WAL_DAMAGE} in ${this.#folder.path} was emptied, truncated or replaced`;
     if ((this.#wal.damagedNumber ?? -1) >= manifest.firstWal) return damage;
     const files = this.#folder.walFilesOf(manifest, await this.#folder.names());
     const starts = await Promise.all(files.map((file) => ifExists(readStart(file))));
