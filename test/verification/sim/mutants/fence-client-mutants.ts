@@ -21,8 +21,8 @@ export const FENCE_CLIENT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/integrations/fence/sql-run.ts',
-        find: 'throw fencedOff(this.#claim);',
-        replace: 'void fencedOff;',
+        find: 'throw fencedOff(this.#claim, await transaction.readMark(name).catch(ignore));',
+        replace: 'return void fencedOff;',
       },
     ],
   },
@@ -31,7 +31,7 @@ export const FENCE_CLIENT_MUTANTS: readonly Mutant[] = [
     hazard: 'A former holder writes after its successor has claimed the fence.',
     test: REDIS_TEST,
     replacements: [
-      { file: REDIS, find: 'if mark and tonumber(mark) > tonumber(ARGV[1]) then return { 0 } end', replace: '' },
+      { file: REDIS, find: 'if mark and tonumber(mark) > tonumber(ARGV[1]) then return { 0, mark } end', replace: '' },
     ],
   },
 ];
