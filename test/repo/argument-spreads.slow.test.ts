@@ -24,6 +24,7 @@ const REVIEWED: Readonly<Record<string, readonly [count: number, bound: string]>
   'ctl/inspect/namespaces.ts': [1, 'the parts of one range'],
   'ctl/inspect/recipes.ts': [1, 'NAME_PAGE_KEYS'],
   'server/backup/compare-restored.ts': [1, 'SLICE_RECORDS'],
+  'server/config/config-sources.ts': [1, 'one warning'],
   'server/config/config.ts': [5, 'options'],
   'server/config/etcd-environment.ts': [2, 'options'],
   'server/import-etcd.ts': [1, 'members'],

@@ -96,6 +96,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       cmp: ['k'],
       isReady: [client],
       whenHeld: [lock, CALL],
+      reportProgress: [lock],
       isLockLost: [new Error('x')],
       isQuorateError: [new Error('x'), 'FENCED'],
       parseEndpoints: [['m:1']],
