@@ -27,8 +27,6 @@ export interface OpenedStore {
   readonly identityFile: IdentityFile;
   /** Resolves with the error when a read detects corruption; otherwise it stays pending. */
   readonly corruption: Promise<Error>;
-  /** Checks whether a file that a restart needs is missing or short. The member's memory may then be the last copy. */
-  readonly isDamaged: () => Promise<boolean>;
   /** Undefined for a member without a disk. */
   readonly restartCheck: RestartCheck | undefined;
 }
@@ -63,7 +61,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),
   });
-  return { store, engine: engine.name, identityFile, corruption: corruption.promise, isDamaged, restartCheck };
+  return { store, engine: engine.name, identityFile, corruption: corruption.promise, restartCheck };
 }
 
 /**
