@@ -1,4 +1,4 @@
-/** What the SDK reports with the RPC Diagnosis.Report. `WorkOutcome` in report.proto describes the kinds. */
+/** The kinds and limits of the outcomes in the RPC Diagnosis.Report. `WorkOutcome` in report.proto describes the kinds. */
 
 export const OUTCOME_KINDS = [
   'term-failed',

@@ -1,4 +1,4 @@
-/** What the checks for stuck work read and return. They use only local state. */
+/** The input and result types of the checks for stuck work. The checks use only local state. */
 import type { ByteString } from '../../lib/bytes.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { prefixKeyRange } from '../../state/model/key-range.js';

@@ -1,4 +1,4 @@
-/** Measures the cost of the claim and the guard in PostgreSQL. Without fsync, no disk wait hides that cost. */
+/** Measures the cost of the claim and the guard in PostgreSQL. fsync is off, so that disk latency does not hide that cost. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Client } from 'pg';
