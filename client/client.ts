@@ -160,7 +160,6 @@ export class Client implements AsyncDisposable {
     this.#deps = deps;
     this.admin = deps.admin;
     this.#closing = new Closing({ ...deps, tasks: this.#tasks });
-    this.#tasks.stopSignal.addEventListener('abort', () => deps.reports?.flush());
     const { endLoop } = this.#closing;
     const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
     this.#txnDeps = kvDeps;

@@ -97,15 +97,6 @@ describe.runIf(requirePeer('quorate'))('an election whose terms end with an erro
     expect(await findings()).toEqual([]);
   });
 
-  it('is reported by a client that closes right after its third term', async () => {
-    const { client, findings } = await startTimedMember();
-    const app = await client('app');
-    for (let term = 0; term < 3; term += 1)
-      await expect(app.election('indexer').lead(fail)).rejects.toThrow('disk full');
-    await app.close();
-    expect(await findings()).toMatchObject([{ code: 'election-failing' }]);
-  });
-
   it('is reported for @LeaderOnly, which catches the error of its method', async () => {
     const { client, clock, findings } = await startTimedMember();
     const job = { decorator: '@LeaderOnly', name: 'indexer', method: 'Jobs.index', options: {}, call: fail } as const;

@@ -101,11 +101,6 @@ export class WorkReports {
     };
   }
 
-  /** Sends the unsent outcomes now. A closing client calls it, and does not wait for the response. */
-  flush(): void {
-    if (this.#unsentCount > 0 && this.#deps.state() === 'connected') this.#request().catch(() => undefined);
-  }
-
   #send(): void {
     const { state, closed } = this.#deps;
     this.#isBusy = this.#unsentCount > 0 && !closed.aborted;
