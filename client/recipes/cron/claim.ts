@@ -174,14 +174,14 @@ export class Claim {
 const OTHERS_AFTER_MS = 300;
 const OTHERS_WITHIN_MS = 500;
 
-/** How long an instance whose last run has stalled lets the others go first. It exceeds every `claimDelayMs`. */
-export const AFTER_STALL_MS: number = 2 * (OTHERS_AFTER_MS + OTHERS_WITHIN_MS);
+/** How long an instance whose last run has stalled lets the others go first. It exceeds every random delay. */
+const AFTER_STALL_MS = 2 * (OTHERS_AFTER_MS + OTHERS_WITHIN_MS);
 
 /**
  * Returns the random delay before an instance tries to claim a scheduled run. The instance that did the previous run
  * skips the delay and normally wins, so hundreds of instances need not compete each time. If that instance is gone, the
  * run starts late by the delay.
  */
-export function claimDelayMs(random: Random): number {
-  return OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);
+export function claimDelayMs(random: Random, hasStalled: boolean): number {
+  return hasStalled ? AFTER_STALL_MS : OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);
 }

@@ -22,7 +22,7 @@ import type { CronRun } from './run.js';
 import type { LocalOptions, Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
-import { AFTER_STALL_MS, type ClaimArgs, claimDelayMs } from './claim.js';
+import { type ClaimArgs, claimDelayMs } from './claim.js';
 import { stopReason } from '../runtime/stopping.js';
 
 /** The hooks that `node-cron` calls before and after each run. */
@@ -200,7 +200,7 @@ export class ClusterCron implements AsyncDisposable {
     // Let the previous claim finish. If canceled, it could still succeed, and no instance would start that run.
     await orAborted(this.#decided, signal);
     if (this.#isFirst && !this.#hasStalled) return UNCLAIMED;
-    await pause(clock, this.#hasStalled ? AFTER_STALL_MS : claimDelayMs(random), signal);
+    await pause(clock, claimDelayMs(random, this.#hasStalled), signal);
     const read = txn().then(get(this.#keys.spec), get(this.#keys.last), get(this.#keys.runAt(slot)));
     const { results } = await commitWithRetries(this.#deps, { signal }, read);
     const [spec, entry, record] = results;

@@ -13,7 +13,7 @@ import { RangeMirror } from '../runtime/range-mirror.js';
 import { ALARM_PAUSE_MS, isAlarm } from '../runtime/worker.js';
 import { type Attempt, readScheduleState, type CurrentSpec, type Retry } from './schedule-state.js';
 import { Calendar } from './calendar.js';
-import { AFTER_STALL_MS, Claim, claimDelayMs, type ClaimArgs } from './claim.js';
+import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
 import type { CronDeps } from './cron-deps.js';
 import { ruleSlots } from './crontab.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -235,7 +235,7 @@ export class Schedule implements AsyncDisposable {
     const { clock, random } = this.#args.deps;
     const what = JSON.stringify(attempts);
     if (this.#claimDelay.what !== what) {
-      this.#claimDelay = { what, at: clock.now() + (this.#hasStalled ? AFTER_STALL_MS : claimDelayMs(random)) };
+      this.#claimDelay = { what, at: clock.now() + claimDelayMs(random, this.#hasStalled) };
     }
     return this.#claimDelay.at - clock.now();
   }
