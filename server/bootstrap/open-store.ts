@@ -10,7 +10,6 @@ import { openDataDirectory, resolveLinks } from '../storage/data-dir/data-direct
 import { type IdentityFile, MemoryIdentityFile, readIdentity } from '../storage/data-dir/identity.js';
 import { KeptIdentityFile } from '../storage/data-dir/kept-identity.js';
 import type { Engine } from '../storage/engine/engine.js';
-import { affectsReads } from '../storage/engine/files/restart-files.js';
 import { MemoryDisk } from '../storage/engine/memory-disk.js';
 import { MemoryEngine } from '../storage/engine/memory-engine.js';
 import { ifExists } from '../storage/files.js';
@@ -46,7 +45,6 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   const deps = { certificates: certificates.peer, peerPort, resolveSrv, readScale, discardData, signal, clock, logger };
   const { identity, bootstrap } = await bootstrapOrJoin(config, engine.name, identityFile, deps);
   const corruption = createDeferred<Error>();
-  const isDamaged = async (): Promise<boolean> => (await restartCheck?.findEngineDamage()) !== undefined;
   const store = await openMemberStore({
     engine,
     identityFile,
@@ -55,8 +53,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
     bootstrap,
     pause: () => yieldToEventLoop(systemClock),
     onCorruption: corruption.resolve,
-    isDamaged,
-    hasDamagedTable: async () => affectsReads(await restartCheck?.findEngineDamage()),
+    findDamage: async () => restartCheck?.findEngineDamage(),
     snapshotOpened: () => stats.snapshotOpened(),
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),

@@ -7,17 +7,15 @@
  */
 import { systemClock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
-import { type Engine, EngineError, type EngineIterator, type KeyRange } from './engine/engine.js';
+import { type Damage, type Engine, EngineError, type EngineIterator, type KeyRange } from './engine/engine.js';
 import { isCorruption } from './storage-errors.js';
 
 /** Reads of LevelDB share a check of the files for this long, because a check costs more than a read. */
 const CHECK_VALID_MS = 1_000;
 
 export interface DamageChecks {
-  /** Implements `MemberStore.isDamaged`. By default the store is never damaged. */
-  readonly isDamaged?: () => Promise<boolean>;
-  /** Checks whether a table file may be missing or short. Default: `isDamaged`. */
-  readonly hasDamagedTable?: () => Promise<boolean>;
+  /** Checks the engine's files. By default the store is never damaged. */
+  readonly findDamage?: () => Promise<Damage | undefined>;
 }
 
 export class ReadGuard {
@@ -31,13 +29,13 @@ export class ReadGuard {
   }
 
   async isDamaged(): Promise<boolean> {
-    return (await this.#checks.isDamaged?.()) ?? false;
+    return (await this.#checks.findDamage?.()) !== undefined;
   }
 
   /** Rejects with CORRUPT if a table file is damaged. */
   async assertTablesIntact(): Promise<void> {
-    const check = this.#checks.hasDamagedTable ?? this.#checks.isDamaged;
-    if ((await check?.()) === true) throw damagedError();
+    const damage = await this.#checks.findDamage?.();
+    if (damage?.affectsReads === true) throw damagedError();
   }
 
   /** Runs `work`, which reads the engine. Rejects with CORRUPT, which is not fatal, if damage prevents the read. */

@@ -7,11 +7,13 @@ import type { Clock, Timer } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { IDENTITY_FILE, resolveLinks } from './data-dir/data-directory.js';
 import type { KeptIdentityFile } from './data-dir/kept-identity.js';
-import type { Engine } from './engine/engine.js';
+import type { Damage, Engine } from './engine/engine.js';
 
 /** Only damage that two checks in a row find counts, because a script may be replacing a link or deleting the member. */
 const INTERVAL_MS = 5_000;
 const LOG_EVERY_MS = 600_000;
+/** A single check can fail for a passing reason, such as a lack of file descriptors. */
+const FAILED_CHECKS_TO_WARN = 3;
 
 const ADVICE =
   'Do not stop this member: save a backup now with quoratectl snapshot save, and then replace the member. Find the program that changes its data directory';
@@ -28,7 +30,9 @@ export interface RestartCheckDeps {
 export class RestartCheck {
   readonly #deps: RestartCheckDeps;
   #problem: string | undefined;
+  #engineDamage: Damage | undefined;
   #wasDamaged = false;
+  #failedChecks = 0;
   #loggedAt = -Infinity;
   #timer: Timer | undefined;
   #checking: Promise<void> | undefined;
@@ -43,9 +47,9 @@ export class RestartCheck {
     return this.#problem;
   }
 
-  /** Checks the engine's files now, for a reader that must not rely on damaged ones. */
-  async findEngineDamage(): Promise<string | undefined> {
-    return this.#deps.engine.findDamage?.().catch(() => this.#problem);
+  /** Checks the engine's files now, for a reader that must not rely on damaged ones. If that fails, the last result counts. */
+  async findEngineDamage(): Promise<Damage | undefined> {
+    return this.#deps.engine.findDamage?.().catch(() => this.#engineDamage);
   }
 
   /** Call it when the member has loaded its data. */
@@ -66,17 +70,23 @@ export class RestartCheck {
 
   #checkLater(): void {
     if (this.#isStopped) return;
-    const { clock, logger } = this.#deps;
     const check = (): void => {
       this.#checking = this.#check()
-        .catch((error: unknown) => logger.debug('cannot check the files for a restart', { error }))
+        .catch((error: unknown) => this.#checkFailed(error))
         .then(() => this.#checkLater());
     };
-    this.#timer = clock.setTimer(check, INTERVAL_MS, { unref: true });
+    this.#timer = this.#deps.clock.setTimer(check, INTERVAL_MS, { unref: true });
+  }
+
+  #checkFailed(error: unknown): void {
+    this.#failedChecks += 1;
+    if (this.#failedChecks === FAILED_CHECKS_TO_WARN)
+      this.#deps.logger.warn('cannot check the files for the next start', { error });
   }
 
   async #check(): Promise<void> {
     let damage = await this.#find();
+    this.#failedChecks = 0;
     const isConfirmed = damage !== undefined && this.#wasDamaged;
     if (isConfirmed) {
       await this.#repair().catch((error: unknown) => this.#deps.logger.debug('cannot rewrite a file', { error }));
@@ -89,8 +99,8 @@ export class RestartCheck {
   /** Rejects if the engine's directory is gone or replaced, which ends the member, so nothing is repaired then. */
   async #find(): Promise<string | undefined> {
     const { engine, identityFile, paths } = this.#deps;
-    const ofEngine = await engine.findDamage?.();
-    if (ofEngine !== undefined) return ofEngine;
+    this.#engineDamage = await engine.findDamage?.();
+    if (this.#engineDamage !== undefined) return this.#engineDamage.description;
     const identity = await identityFile.check();
     if (identity !== 'intact')
       return `${join(paths.resolved, IDENTITY_FILE)} ${identity === 'short' ? 'is missing or short' : 'was overwritten'}`;

@@ -72,9 +72,16 @@ export interface Engine {
    * Describes a file that the next `open` needs, and that is missing or short. Rejects with CORRUPTION if the directory or
    * the WAL is gone. An engine without files lacks this method and the next.
    */
-  findDamage?(): Promise<string | undefined>;
+  findDamage?(): Promise<Damage | undefined>;
   /** Rewrites a missing or empty file whose content is certain, and returns its path. */
   repairFiles?(): Promise<string | undefined>;
+}
+
+/** A file that the next `open` needs, and that is missing or short. */
+export interface Damage {
+  readonly description: string;
+  /** False if only a WAL is damaged, which an open engine never reads. */
+  readonly affectsReads: boolean;
 }
 
 export type Pair = readonly [key: Buffer, value: Buffer];

@@ -1,5 +1,5 @@
 import { directoryBytes } from '../files.js';
-import { EngineError, type Pause } from './engine.js';
+import { type Damage, EngineError, type Pause } from './engine.js';
 import { EngineFiles } from './files/engine-files.js';
 
 /** The options with which both RocksDB and LevelDB open their database. */
@@ -32,7 +32,7 @@ export class FileBinding<Database> {
     return this.files.scrub(pause);
   }
 
-  findDamage(): Promise<string | undefined> {
+  findDamage(): Promise<Damage | undefined> {
     return this.files.findDamage();
   }
 

@@ -5,7 +5,7 @@
  */
 import type { EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
-import type { Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
+import type { Damage, Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
 import type { DiskCalls } from '../disk-calls.js';
 import { syncFolder } from '../files.js';
 import { asEngineError, WriteQueue } from './write-queue.js';
@@ -120,7 +120,7 @@ export class GuardedEngine implements Engine {
     return this.#track(this.#binding.checkFiles(pause));
   }
 
-  async findDamage(): Promise<string | undefined> {
+  async findDamage(): Promise<Damage | undefined> {
     this.#assertOpen('findDamage');
     return this.#track(Promise.resolve(this.#binding.findDamage?.()));
   }

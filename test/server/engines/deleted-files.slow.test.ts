@@ -65,10 +65,10 @@ describe.each([ClassicLevelEngine, ...(needsRocksdb() ? [RocksdbEngine] : [])])(
     await write();
     expect(await engine.findDamage()).toBeUndefined();
     for (const name of readdirSync(folder)) if (pattern.test(name)) damage(join(folder, name));
-    expect(await engine.findDamage()).toContain(folder);
+    expect((await engine.findDamage())?.description).toContain(folder);
     await write();
     await scrub();
-    expect(await engine.findDamage()).toContain(folder);
+    expect((await engine.findDamage())?.description).toContain(folder);
   });
 
   it('rewrites CURRENT, and forgets an emptied WAL once a table has its writes', async () => {
@@ -76,7 +76,10 @@ describe.each([ClassicLevelEngine, ...(needsRocksdb() ? [RocksdbEngine] : [])])(
     for (const name of ['CURRENT', ...walsIn(folder)]) truncateSync(join(folder, name));
     await write();
     expect(await engine.repairFiles()).toBe(join(folder, 'CURRENT'));
-    expect(await engine.findDamage()).toContain('write-ahead log');
+    expect(await engine.findDamage()).toEqual({
+      description: expect.stringContaining('write-ahead log'),
+      affectsReads: false,
+    });
     await engine.compactRange(ALL);
     expect([await engine.findDamage(), await engine.repairFiles()]).toEqual([undefined, undefined]);
   });

@@ -156,7 +156,8 @@ export class NodeCluster {
         members: this.ids.map((member) => ({ id: member, name: `m${member}`, peerUrls: [], clientUrls: [] })),
       },
       knownLevel: features.known,
-      isDamaged: () => Promise.resolve(this.damaged.has(id)),
+      findDamage: () =>
+        Promise.resolve(this.damaged.has(id) ? { description: 'a table', affectsReads: true } : undefined),
     });
     const loaded = await store.load();
     const stats = new Stats(process);

@@ -38,8 +38,8 @@ it.each(ENGINES)('reads of an emptied table file of %s fail with CORRUPT, and wr
 
   // Opening the engine again moves the data into a table file, and loading the store opens that file.
   const onCorruption = vi.fn<(damage: Error) => void>();
-  const isDamaged = (): Promise<boolean> => Promise.resolve(true);
-  const store = await openStore(createEngine(name, folder), { identityFile, isDamaged, onCorruption });
+  const findDamage = () => Promise.resolve({ description: 'a table', affectsReads: true });
+  const store = await openStore(createEngine(name, folder), { identityFile, findDamage, onCorruption });
   onTestFinished(() => store.close());
   await store.load();
   for (const file of await readdir(folder)) if (/\.(sst|ldb)$/.test(file)) await truncate(join(folder, file));

@@ -6,7 +6,7 @@
 import { stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists } from '../../files.js';
-import { EngineError, type EngineIterator, type EngineOp, type KeyRange, type Pause } from '../engine.js';
+import { type Damage, EngineError, type EngineIterator, type EngineOp, type KeyRange, type Pause } from '../engine.js';
 import { corruptFile, corruptionError } from './corruption.js';
 import { EngineFolder, type FolderNames } from './engine-folder.js';
 import { FreshTables } from './fresh-tables.js';
@@ -84,7 +84,7 @@ export class EngineFiles {
   }
 
   /** See `Engine.findDamage`. */
-  async findDamage(): Promise<string | undefined> {
+  async findDamage(): Promise<Damage | undefined> {
     this.#wal.check();
     return this.#restartFiles.findDamage(this.#synced);
   }

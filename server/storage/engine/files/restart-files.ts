@@ -3,20 +3,15 @@ import { open, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { replaceFile } from '#common/platform/replace-file.js';
 import { ifExists, syncDirectoryEntries } from '../../files.js';
-import { EngineError } from '../engine.js';
-import type { EngineFolder } from './engine-folder.js';
+import { type Damage, EngineError } from '../engine.js';
+import type { EngineFolder, FolderNames } from './engine-folder.js';
 import type { LiveWal } from './live-wal.js';
 import type { Manifest } from './manifest.js';
 
 /** The header of a WAL record has its length and type, so it is never all zeros. */
 const RECORD_HEADER_BYTES = 7;
 
-const WAL_DAMAGE = 'a write-ahead log (*.log)';
-
-/** Checks a result of `findDamage`. It names a WAL only if all tables are complete, and an open engine reads no WAL. */
-export function affectsReads(damage: string | undefined): boolean {
-  return damage !== undefined && !damage.startsWith(WAL_DAMAGE);
-}
+const unreadable = (description: string): Damage => ({ description, affectsReads: true });
 
 export class RestartFiles {
   readonly #folder: EngineFolder;
@@ -30,11 +25,11 @@ export class RestartFiles {
   }
 
   /** Describes a file that is missing or short. `synced` is the sequence number of the last fsynced operation. */
-  async findDamage(synced: number): Promise<string | undefined> {
+  async findDamage(synced: number): Promise<Damage | undefined> {
     try {
       return await this.#find(synced);
     } catch (error: unknown) {
-      if (error instanceof EngineError && error.code === 'CORRUPTION') return error.message;
+      if (error instanceof EngineError && error.code === 'CORRUPTION') return unreadable(error.message);
       throw error;
     }
   }
@@ -52,26 +47,29 @@ export class RestartFiles {
     return current;
   }
 
-  async #find(synced: number): Promise<string | undefined> {
+  async #find(synced: number): Promise<Damage | undefined> {
     const { path } = this.#folder;
     const firstWal = this.#firstWal;
     const manifest = await this.#folder.readLiveManifest();
-    if (manifest === undefined) return `${join(path, 'CURRENT')} is missing`;
-    if (manifest.firstWal < firstWal) return `the MANIFEST file in ${path} was truncated`;
+    if (manifest === undefined) return unreadable(`${join(path, 'CURRENT')} is missing`);
+    if (manifest.firstWal < firstWal) return unreadable(`the MANIFEST file in ${path} was truncated`);
     this.#firstWal = Math.max(this.#firstWal, manifest.firstWal);
-    const shortTables = await this.#findShortTables(manifest);
-    const walDamage = await this.#findWalDamage(manifest, synced);
-    if (shortTables.size === 0 && walDamage === undefined) return undefined;
+    const names = await this.#folder.names();
+    const shortTables = await this.#findShortTables(manifest, names);
+    const isWalDamaged = await this.#isWalDamaged(manifest, names, synced);
+    if (shortTables.size === 0 && !isWalDamaged) return undefined;
     // The engine removes a file from the manifest before it deletes the file.
     const now = await this.#folder.readLiveManifest();
     const [, tableDamage] = [...shortTables].find(([number]) => now?.tables.has(number)) ?? [];
-    return tableDamage ?? (now?.firstWal === manifest.firstWal ? walDamage : undefined);
+    if (tableDamage !== undefined) return unreadable(tableDamage);
+    if (!isWalDamaged || now?.firstWal !== manifest.firstWal) return undefined;
+    const description = `a write-ahead log (*.log) in ${path} was emptied, truncated or replaced`;
+    return { description, affectsReads: false };
   }
 
   /** Returns a description of each missing or short table, by its number. */
-  async #findShortTables({ tables }: Manifest): Promise<ReadonlyMap<number, string>> {
+  async #findShortTables({ tables }: Manifest, names: FolderNames): Promise<ReadonlyMap<number, string>> {
     const { path } = this.#folder;
-    const names = await this.#folder.names();
     const found = new Map<number, string>();
     for (const [number, { size }] of tables) {
       const name = names.tables.get(number);
@@ -84,16 +82,15 @@ export class RestartFiles {
     return found;
   }
 
-  async #findWalDamage(manifest: Manifest, synced: number): Promise<string | undefined> {
-    const damage = `${WAL_DAMAGE} in ${this.#folder.path} was emptied, truncated or replaced`;
-    if ((this.#wal.damagedNumber ?? -1) >= manifest.firstWal) return damage;
-    const files = this.#folder.walFilesOf(manifest, await this.#folder.names());
+  async #isWalDamaged(manifest: Manifest, names: FolderNames, synced: number): Promise<boolean> {
+    if ((this.#wal.damagedNumber ?? -1) >= manifest.firstWal) return true;
+    const files = this.#folder.walFilesOf(manifest, names);
     const starts = await Promise.all(files.map((file) => ifExists(readStart(file))));
     const written = starts.filter((start) => start !== undefined && start.length > 0);
     // The engine continues at its old offset in an emptied file, which leaves zeros before it.
     const hasHole = written.some((start) => start?.length === RECORD_HEADER_BYTES && start.every((byte) => byte === 0));
     const lacksWrites = written.length === 0 && synced > manifest.lastSequence;
-    return hasHole || lacksWrites ? damage : undefined;
+    return hasHole || lacksWrites;
   }
 }
 

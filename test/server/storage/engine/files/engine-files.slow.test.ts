@@ -220,7 +220,10 @@ describe.each(ENGINES)('the database files of %s', (name) => {
       await checked(engine);
       await rm(table);
       await checked(engine);
-      expect(await engine.findDamage?.()).toMatch(/the table file \d+ is missing/);
+      expect(await engine.findDamage?.()).toEqual({
+        description: expect.stringMatching(/the table file \d+ is missing/),
+        affectsReads: true,
+      });
       await writeFile(table, bytes);
     });
   });
