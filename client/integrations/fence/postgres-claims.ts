@@ -69,9 +69,11 @@ const CAN_USE_GATE = `(has_function_privilege('pg_try_advisory_lock(bigint)'::re
  * PostgreSQL's lock table. A transaction that has claimed the fence must not queue behind those that wait for it.
  */
 const OUTLAST_SHARED_CLAIMS = `
-    IF ${CAN_USE_GATE} THEN
-      IF NOT (CASE WHEN pg_try_advisory_lock(gate) THEN pg_advisory_unlock(gate) ELSE ${isClaimed('name')} END) THEN${WAIT_AT_GATE}
-      END IF;
+    IF NOT ${CAN_USE_GATE} THEN
+      NULL;
+    ELSIF (CASE WHEN pg_try_advisory_lock(gate) THEN pg_advisory_unlock(gate) ELSE false END) THEN
+      NULL;
+    ELSIF NOT ${isClaimed('name')} THEN${WAIT_AT_GATE}
     END IF;`;
 
 const CLAIM = `

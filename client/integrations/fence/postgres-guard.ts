@@ -1,5 +1,5 @@
 /** The SQL functions with which a table's triggers reject writes without a claim. */
-import { IS_IN_MAINTENANCE, IS_RECORDING, isClaimed } from './postgres-records.js';
+import { IS_IN_MAINTENANCE, IS_RECORDING, isRecorded } from './postgres-records.js';
 
 /** The SQLSTATE of a write without a claim. */
 const NOT_CLAIMED = 'QF002';
@@ -30,7 +30,8 @@ const CONDITION = `
   CREATE OR REPLACE FUNCTION quorate_claimed(name text) RETURNS boolean
   LANGUAGE plpgsql SET search_path FROM CURRENT AS $function$
   BEGIN
-    IF ${isClaimed('name')} OR ${IS_DISABLED} THEN RETURN true; END IF;
+    IF ${isRecorded('name')} THEN RETURN true; END IF;
+    IF ${MAY_WRITE_ALL} THEN RETURN true; END IF;
     PERFORM set_config('quorate.unclaimed', coalesce(name, ''), true);
     RETURN false;
   END $function$;
@@ -76,7 +77,7 @@ const GUARD = `
     END IF;
     FOREACH fence IN ARRAY keys LOOP
       fence := TG_ARGV[0] || fence;
-      CONTINUE WHEN ${isClaimed('fence')};
+      CONTINUE WHEN ${isRecorded('fence')};
       IF fence IS NULL THEN
         RAISE SQLSTATE '${NOT_CLAIMED}' USING MESSAGE = format(
           '%s on %I has no fence with the prefix %L, because %I is null: set it, or ${IN_MIGRATION}',

@@ -30,9 +30,14 @@ export function recordClaim(name: string): string {
   return addTo(listOf(name), entryOf(name));
 }
 
-/** Returns the condition that the transaction has claimed the fence `name`, or all fences. It is never null. */
+/** Returns the condition that the transaction has claimed the fence `name`. It is never null. */
+export function isRecorded(name: string): string {
+  return isListed(listOf(name), entryOf(name));
+}
+
+/** Like `isRecorded`, but also true under the maintenance of all fences. */
 export function isClaimed(name: string): string {
-  return `(${isListed(listOf(name), entryOf(name))}
+  return `(${isRecorded(name)}
       OR ${IS_IN_MAINTENANCE})`;
 }
 
