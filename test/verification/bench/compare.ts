@@ -78,13 +78,11 @@ export async function compare(
 async function measure(contenders: readonly Contender[], load: Load, schedule: Schedule): Promise<readonly Result[]> {
   const warmUpSecondsMax = load.isWarm ? 0 : 2 * schedule.rounds * schedule.seconds;
   const results: (Result & { readonly run: Run })[] = [];
-  for (const contender of contenders) {
-    const run = await load.start(contender);
-    for (let calls = 0, second = 0; calls < WARM_UP_CALLS && second < warmUpSecondsMax; second += 1) {
-      calls += (await run.measure(1)).calls;
-    }
-    results.push({ contender, run, rounds: [] });
-  }
+  for (const contender of contenders) results.push({ contender, run: await load.start(contender), rounds: [] });
+  await warmUp(
+    results.map(({ run }) => run),
+    warmUpSecondsMax,
+  );
   for (let round = 0; round < schedule.rounds; round += 1) {
     // A contender can be slowed by the background work of the one before, so reverse the order every round.
     for (const { contender, run, rounds } of round % 2 === 0 ? results : results.toReversed()) {
@@ -98,6 +96,14 @@ async function measure(contenders: readonly Contender[], load: Load, schedule: S
     await run.end();
   }
   return results;
+}
+
+/** The runs take turns. V8 shrinks the heap of a process that idles for some seconds, which slows its next rounds. */
+async function warmUp(runs: readonly Run[], secondsMax: number): Promise<void> {
+  const states = runs.map((run) => ({ run, calls: 0 }));
+  for (let second = 0; second < secondsMax && states.some(({ calls }) => calls < WARM_UP_CALLS); second += 1) {
+    for (const state of states) state.calls += (await state.run.measure(1)).calls;
+  }
 }
 
 function detailsOf({ name }: Load, results: readonly Result[]): string {

@@ -28,6 +28,9 @@ const GUARD = `
 const OLDER_GUARD = `
   CREATE TRIGGER fence AFTER UPDATE ON entries FOR EACH ROW EXECUTE FUNCTION quorate_guard('account/', 'account')`;
 
+/** The fewest transactions of each load. */
+const TURNS_MIN = 3;
+
 interface Load {
   readonly name: string;
   readonly schema: string;
@@ -80,26 +83,26 @@ export async function runFence({ seconds, rounds }: Schedule, baseline: string |
   }
 }
 
-/** Returns the median time of a transaction for each load. The loads take turns, in reverse order every other round. */
+/**
+ * Returns the median time of a transaction for each load. The loads take turns after every transaction, because the speed
+ * of a shared machine varies more between two rounds than the loads differ.
+ */
 async function medianMs(client: Client, loads: readonly Load[], { seconds, rounds }: Schedule): Promise<number[]> {
   const results = loads.map((load) => ({ load, times: [] as number[] }));
-  for (let round = 0; round < rounds; round++) {
-    for (const { load, times } of round % 2 === 0 ? results : results.toReversed()) {
-      times.push(await transactionMs(client, load, seconds));
-    }
+  const endsAt = performance.now() + seconds * rounds * loads.length * 1000;
+  for (let turn = 0; turn < TURNS_MIN || performance.now() < endsAt; turn++) {
+    for (const { load, times } of turn % 2 === 0 ? results : results.toReversed())
+      times.push(await transactionMs(client, load));
   }
   return results.map(({ times }) => percentile(times, 0.5));
 }
 
-async function transactionMs(client: Client, { schema, claim, rows }: Load, seconds: number): Promise<number> {
+async function transactionMs(client: Client, { schema, claim, rows }: Load): Promise<number> {
   await client.query(`SET search_path = ${schema}`);
   const started = performance.now();
-  let count = 0;
-  for (; performance.now() - started < seconds * 1000; count++) {
-    await client.query('BEGIN');
-    await client.query(claim, ['account/1', 1]);
-    await client.query(`UPDATE entries SET balance = balance + 1 WHERE id ${rows === 1 ? '=' : '<='} $1`, [rows]);
-    await client.query('COMMIT');
-  }
-  return (performance.now() - started) / count;
+  await client.query('BEGIN');
+  await client.query(claim, ['account/1', 1]);
+  await client.query(`UPDATE entries SET balance = balance + 1 WHERE id ${rows === 1 ? '=' : '<='} $1`, [rows]);
+  await client.query('COMMIT');
+  return performance.now() - started;
 }
