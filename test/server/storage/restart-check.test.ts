@@ -1,0 +1,25 @@
+import { expect, it, vi } from 'vitest';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
+import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.js';
+import { RestartCheck } from '../../../server/storage/restart-check.js';
+import { TestClock } from '../../../server/testing/test-clock.js';
+
+it('RestartCheck warns once if it cannot read the files three times in a row', async () => {
+  const clock = new TestClock();
+  const warn = vi.fn<(message: string) => void>();
+  const check = new RestartCheck({
+    engine: { name: 'classic-level', findDamage: () => Promise.reject(new Error('EACCES')) },
+    identityFile: new KeptIdentityFile(new MemoryIdentityFile()),
+    paths: { configured: 'data', resolved: 'data', engine: 'data/classic-level' },
+    clock,
+    logger: { ...silentLogger, warn },
+  });
+  check.start();
+  await clock.advance(12_000);
+  expect(warn).not.toHaveBeenCalled();
+  await clock.advance(60_000);
+  await check.stop();
+  expect(warn.mock.calls).toEqual([['cannot check the files for the next start', { error: new Error('EACCES') }]]);
+  expect(check.problem).toBeUndefined();
+});
