@@ -21,6 +21,7 @@
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
  * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
+ * npm run bench -- advisory [--seconds 0.5] [--rounds 5] [--warm-up 10]
  * npm run bench -- expiry [--keys 1000000]
  * npm run bench -- history [--heap 512]
  * npm run bench -- crash [--only rocksdb|etcd]
@@ -47,6 +48,7 @@ import { getPriority, setPriority } from 'node:os';
 import { delimiter, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { newerEtcdFolder, type Program, requirePeer } from '../../harness/etcd.js';
+import { runAdvisory } from './advisory/run.js';
 import { startWithAuth } from './auth.js';
 import { runBackups } from './backup.js';
 import { withBusyProcesses } from './busy-processes.js';
@@ -269,6 +271,10 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     console.log(await runWan(rounds(1)));
   },
   fence: async () => console.log(await runFence(schedule(0.5, 9), baseline)),
+  async advisory() {
+    const warmUpSeconds = positive('warm-up', values['warm-up'] ?? '10');
+    console.log(await runAdvisory({ ...schedule(0.5, 5), warmUpSeconds, nodeArgs }));
+  },
   testing: async () => console.log(await runTestCluster(rounds(9))),
   explore: async () => console.log(await runExploreCost(baseline)),
   async console() {

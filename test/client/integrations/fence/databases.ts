@@ -171,16 +171,19 @@ export function useDatabase(name: Database, upstream?: () => number): () => numb
   };
 }
 
+/** `extraArgs` follow the server's usual arguments, and so override its settings. */
 export async function startDatabase(
   name: Database,
   upstream?: number,
+  extraArgs: readonly string[] = [],
 ): Promise<{ readonly port: number; stop(): Promise<void> }> {
   const recipe = recipes[name];
   const folder = await mkdtemp(join(tmpdir(), `quorate-test-${name}-`));
   const remove = (): Promise<void> => rm(folder, { recursive: true, force: true });
   await recipe.prepare?.(folder);
   const port = await freePort();
-  const server = await startProcess({ ...(await recipe.start(folder, port, upstream)), logFile: join(folder, 'log') });
+  const { command, args } = await recipe.start(folder, port, upstream);
+  const server = await startProcess({ command, args: [...args, ...extraArgs], logFile: join(folder, 'log') });
   const stop = async (): Promise<void> => {
     server.signal(recipe.stopSignal);
     await Promise.race([server.exited, delay(5_000, undefined, { ref: false })]);
