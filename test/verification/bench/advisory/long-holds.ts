@@ -59,7 +59,7 @@ async function assertAllTaken({ holders }: Testbed, form: Form): Promise<void> {
   const rival = await openLocker(form, holders.addresses);
   try {
     for (const account of HELD_ACCOUNTS) {
-      if (!(await rival.isTaken(account))) throw invalidResult(form, `account ${account} had two holders`);
+      if (!(await rival.isTaken(account))) throw invalidResult(form, `a rival acquired account ${account}`);
     }
   } finally {
     await rival.close();

@@ -117,9 +117,23 @@ async function runTrial(testbed: Testbed, trial: Trial, successor: Locker): Prom
     if (scenario.fault === 'polling hang') await holder.call({ kind: 'poll', account });
   }
   const takeoverMs = (await takeover) - faultAt;
+  if (takeoverMs < earliestTakeoverMs(scenario)) {
+    throw invalidResult(
+      form,
+      `${scenario.title}: the lock ended before its limit, after ${formatCount(takeoverMs)} ms`,
+    );
+  }
   const hasWrittenLate = scenario.fault !== 'crash' && (await writesLate(testbed, trial));
   if (hasWrittenLate && form !== 'shared') throw invalidResult(form, `${scenario.title}: two holders wrote`);
   return { scenario, form, takeoverMs, hasWrittenLate };
+}
+
+/** An earlier takeover shows that the limit began before the fault, as on an overloaded machine. */
+function earliestTakeoverMs({ fault }: Scenario): number {
+  if (fault === 'crash') return 0;
+  // The TTL counts from the last keepalive, which is up to a third of the TTL before the freeze.
+  if (fault === 'freeze') return (LIMIT_MS * 2) / 3 - STEP_MS;
+  return LIMIT_MS - STEP_MS;
 }
 
 /** Waits for the lock, and returns the time at which the successor has committed its write. */
