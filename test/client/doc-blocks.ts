@@ -8,7 +8,7 @@ const generatedFolders = new Set(['node_modules', 'dist', 'api-docs', 'coverage'
 const PAGES = /^((client\/)?docs\/.+|(examples\/|client\/)?README|ARCHITECTURE|CONTRIBUTING)\.md$/;
 
 export interface DocBlock {
-  /** The page's path and the block's position in it, such as `README.md 1`. */
+  /** The page's path and the block's position in it, such as `docs/overview.md 1`. */
   readonly name: string;
   readonly code: string;
   /** The example uses a feature such as locks or queues, so it cannot run against etcd. */
@@ -35,7 +35,7 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - `<!-- docs: databases -->`: needs PostgreSQL, MariaDB or Redis
  * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.gate.long.test.ts
  * - `<!-- docs: orms -->`: needs an ORM, and runs in fence/orms
- * - `<!-- docs: ledger -->`: is code of examples/ledger, and runs in ledger-example.long.test.ts
+ * - `<!-- docs: payouts -->`: is code of examples/payouts, and runs in payouts-example.long.test.ts
  * - `<!-- docs: shows -->`: is not run
  */
 export async function runnableBlocks(

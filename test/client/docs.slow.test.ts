@@ -103,9 +103,9 @@ describe('the documentation', () => {
   });
 
   it.each([
-    { name: 'README.md 2', linesMax: 10 },
+    { name: 'docs/overview.md 1', linesMax: 10 },
     { name: 'client/README.md 1', linesMax: 22 },
-  ])('keeps the README code example $name within $linesMax lines', async ({ name, linesMax }) => {
+  ])('keeps the first code example $name within $linesMax lines', async ({ name, linesMax }) => {
     const example = (await runnableBlocks()).find((block) => block.name === name);
     expect(example?.code.trim().split('\n').length).toBeLessThanOrEqual(linesMax);
   });

@@ -70,3 +70,11 @@ export async function unpackPackage(tarball: string, project: string): Promise<v
     await symlink(join(root, 'node_modules', name), link);
   }
 }
+
+/** Links the commands of the package that `unpackPackage` has put into `project`, as npm does. */
+export async function linkCommands(project: string): Promise<void> {
+  await mkdir(join(project, 'node_modules/.bin'), { recursive: true });
+  const { bin } = JSON.parse(await readFile(join(project, 'node_modules/quorate/package.json'), 'utf8'));
+  for (const [name, file] of Object.entries<string>(bin))
+    await symlink(join('../quorate', file), join(project, 'node_modules/.bin', name));
+}

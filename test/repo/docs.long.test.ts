@@ -8,7 +8,7 @@
  *   docs: runs       Every line must succeed, in one shell. A block that uses etcdctl runs once for each etcdctl release.
  *   docs: kubernetes Runs in `npm run test:kubernetes`, under the name that follows.
  *   docs: languages  Runs in other-languages.long.test.ts, under the name that follows.
- *   docs: ledger     Runs in ledger-example.long.test.ts.
+ *   docs: payouts    Runs in payouts-example.long.test.ts.
  *   docs: mentions   Is not run, for example because it needs Docker or would start this test again.
  *
  * Before its first `serves` block, a page runs against the local cluster of docs/operations/bootstrap.md.
@@ -16,14 +16,14 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
-import { linkPackages, pack, unpackPackage } from '../harness/package.js';
+import { linkCommands, linkPackages, pack, unpackPackage } from '../harness/package.js';
 
 /** A background member of a failed block would hide the block's output, and dial the members of later pages. */
 const stopJobsOnExit = "trap 'jobs -pr | xargs -r kill || true' EXIT\n";
@@ -86,15 +86,6 @@ async function copyCheckout(target: string): Promise<void> {
   await run('git', ['add', '--all'], { cwd: target });
 }
 
-/** Unpacks the package into `project`, and links its commands as npm does. */
-async function installCommands(project: string): Promise<void> {
-  await mkdir(join(project, 'node_modules/.bin'), { recursive: true });
-  await unpackPackage(await pack(project), project);
-  const { bin } = JSON.parse(await readFile(join(project, 'node_modules/quorate/package.json'), 'utf8'));
-  for (const [name, file] of Object.entries<string>(bin))
-    await symlink(join('../quorate', file), join(project, 'node_modules/.bin', name));
-}
-
 /** Stops a `serves` block and all its child processes, which share its process group. */
 async function stop(server: ChildProcess): Promise<void> {
   if (server.pid === undefined || server.exitCode !== null || server.signalCode !== null) return;
@@ -131,7 +122,7 @@ function etcdctlPaths(): readonly string[] {
 it('every shell code block in the documentation has a marker that specifies whether and how the tests run it', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
     blocks
-      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'languages', 'ledger', 'mentions'].includes(kind))
+      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'languages', 'payouts', 'mentions'].includes(kind))
       .map(({ script }) => ({ path, script })),
   );
   expect(unmarked).toEqual([]);
@@ -184,7 +175,8 @@ describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', ()
   beforeAll(async () => {
     checkout = await mkdtemp(join(tmpdir(), 'quorate-docs-'));
     project = await mkdtemp(join(tmpdir(), 'quorate-manual-'));
-    await Promise.all([copyCheckout(checkout), installCommands(project)]);
+    await Promise.all([copyCheckout(checkout), unpackPackage(await pack(project), project)]);
+    await linkCommands(project);
   });
 
   afterAll(async () => {

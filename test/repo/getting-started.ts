@@ -1,40 +1,9 @@
 /** Follows docs/getting-started.md step by step in one Bash session, and checks what the page promises. */
-import { spawn } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { createInterface } from 'node:readline';
 import { expect } from 'vitest';
-import { isCriticalOnlyForLatency } from '../harness/busy-machine.js';
 import { freePorts } from '../harness/ports.js';
-
-interface Shell {
-  /** Runs a script and returns its output. Fails the test if any command in the script fails. */
-  run(script: string): Promise<string>;
-  /** Kills the shell and all processes that it has started. */
-  kill(): void;
-}
-
-function startShell(cwd: string, env: NodeJS.ProcessEnv): Shell {
-  const bash = spawn('bash', [], { cwd, env, detached: true, stdio: ['pipe', 'pipe', 'ignore'] });
-  const lines = createInterface({ input: bash.stdout })[Symbol.asyncIterator]();
-  bash.stdin.write(`set -E; trap 'echo "COMMAND FAILED: $BASH_COMMAND"' ERR\n`);
-  return {
-    async run(script) {
-      bash.stdin.write(`{\n${script}\n} < /dev/null 2>&1; echo 'END OF SCRIPT'\n`);
-      let output = '';
-      for (let line = await lines.next(); line.value !== 'END OF SCRIPT'; line = await lines.next()) {
-        if (line.done === true) throw new Error(`bash exited during:\n${script}\n${output}`);
-        output += `${line.value}\n`;
-      }
-      if (isCriticalOnlyForLatency(output)) output = output.replace('COMMAND FAILED: quoratectl status\n', '');
-      expect(output).not.toContain('COMMAND FAILED');
-      return output;
-    },
-    kill() {
-      if (bash.pid !== undefined && bash.exitCode === null) process.kill(-bash.pid, 'SIGKILL');
-    },
-  };
-}
+import { startShell } from '../harness/shell.js';
 
 /** Returns the page's worker program and its shell blocks after the installation, with free ports substituted. */
 async function readTutorial(): Promise<{ readonly worker: string; readonly scripts: readonly string[] }> {

@@ -1,6 +1,6 @@
 /**
  * Installs the `quorate` package from the last Git commit as the README and the tutorial describe, with npm 10 and npm 12. Then runs the
- * installed commands, the examples of the README and the tutorial in docs/getting-started.md.
+ * installed commands, the examples of docs/overview.md and the tutorial in docs/getting-started.md.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
@@ -20,6 +20,7 @@ const root = resolve(import.meta.dirname, '../..');
 const installTimeoutMs = 900_000;
 
 const readme = await readFile(join(root, 'README.md'), 'utf8');
+const overview = await readFile(join(root, 'docs/overview.md'), 'utf8');
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-install-'));
 const [older = '', newer = ''] = await Promise.all([oldestToolchain, newestToolchain].map(toolchainPath));
 // RocksDB has no prebuilt binding for Node.js 24, and npm must not try to compile it.
@@ -52,16 +53,16 @@ async function fromGit(checkout: string, project: string, PATH: string): Promise
   await run('bash', ['-ec', `npm init --yes\n${script}npm install node-cron@4`], options);
 }
 
-/** Returns the first example in the README that contains `word`, changed to connect to `endpoint`. */
-function readmeProgram(word: string, endpoint: string): string {
-  const programs = [...readme.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, program = '']) => program);
+/** Returns the first example in the overview that contains `word`, changed to connect to `endpoint`. */
+function overviewProgram(word: string, endpoint: string): string {
+  const programs = [...overview.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, program = '']) => program);
   const program = programs.find((text) => text.includes(word)) ?? '';
   expect(program).toContain("from 'quorate'");
   return program.replaceAll('127.0.0.1:2379', endpoint);
 }
 
-it("the site's start page installs the package with the commands of the README", async () => {
-  expect(await readFile(join(root, 'docs/overview.md'), 'utf8')).toContain(gitScript);
+it("the site's start page installs the package with the commands of the README", () => {
+  expect(overview).toContain(gitScript);
 });
 
 describe.skipIf(older === '' || newer === '').each(installations)('quorate from $from', ({ from, PATH, install }) => {
@@ -78,7 +79,7 @@ describe.skipIf(older === '' || newer === '').each(installations)('quorate from 
     await followGettingStarted(project, { HOME: scratch, PATH });
   });
 
-  it('runs a member on classic-level, and the programs of the README', async () => {
+  it('runs a member on classic-level, and the programs of the overview', async () => {
     const [spec] = await planMembers(1, project);
     if (spec === undefined) throw new Error('one member was planned');
     const logFile = join(project, 'member.log');
@@ -90,7 +91,7 @@ describe.skipIf(older === '' || newer === '').each(installations)('quorate from 
       // libuv's thread pool has 16 threads, and V8 adds more.
       expect((await readdir(`/proc/${member.pid}/task`)).length).toBeGreaterThan(16);
       const output = async (word: string): Promise<string> => {
-        await writeFile(join(project, 'hello.mjs'), readmeProgram(word, spec.endpoint));
+        await writeFile(join(project, 'hello.mjs'), overviewProgram(word, spec.endpoint));
         return (await run('node', ['hello.mjs'], { cwd: project, env: { PATH } })).stdout;
       };
       expect(await output('greeting')).toBe('hello\n');

@@ -39,7 +39,6 @@ async function node(args: readonly string[], program = process.execPath) {
 it('the first example of the testing guide prints its timeline, and passes with its fix', async () => {
   const guide = await readFile(join(root, 'docs/guides/testing.md'), 'utf8');
   const [program = '', printed = '', fix = ''] = [...guide.matchAll(/```\w+\n([^]*?)```/g)].map(([, text]) => text);
-  expect(await readFile(join(root, 'README.md'), 'utf8')).toContain(printed);
   await symlink(join(root, 'node_modules/vitest'), join(project, 'node_modules/vitest'));
   const vitest = async (text: string) => {
     await writeFile(join(project, 'stock.test.js'), text);
