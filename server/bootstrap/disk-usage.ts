@@ -37,8 +37,8 @@ export async function toDiskUsage(path: string, stats: FileSystemStats): Promise
  * Returns the unit of the block counts. `bsize` alone does not determine it: virtiofs reports 1 MiB and counts in 4 KiB,
  * while NFS and ZFS count in their large `bsize`. The two sizes differ only on Linux.
  */
-async function blockBytesOf(path: string, { type, bsize, frsize = 0 }: FileSystemStats): Promise<number> {
-  if (frsize > 0) return frsize;
+async function blockBytesOf(path: string, { type, bsize, frsize }: FileSystemStats): Promise<number> {
+  if (frsize !== undefined && frsize > 0) return frsize;
   if (process.platform !== 'linux' || bsize <= PLAIN_BLOCK_BYTES_MAX) return bsize;
   // The key changes if another kind of file system is mounted at the path.
   const key = `${type} ${bsize} ${path}`;

@@ -50,7 +50,8 @@ export class LaterMembers {
   readonly #callers: PeerProbes;
   #holders: readonly DataHolder[] = [];
   #silentSince: number | undefined;
-  #scaleReadAt = -Infinity;
+  /** When this member last read the scale of its StatefulSet. */
+  #scaleReadAt: number | undefined;
 
   constructor(config: LaterConfig, deps: LaterDeps) {
     this.#config = config;
@@ -103,7 +104,8 @@ export class LaterMembers {
     await this.#dropSurplusPods();
     const now = performance.now();
     if (pending.length > 0) this.#silentSince ??= now;
-    return { holders: this.#holders, pending: now - (this.#silentSince ?? now) < SILENT_MAX_MS ? pending : [] };
+    const hasTimedOut = this.#silentSince !== undefined && now - this.#silentSince >= SILENT_MAX_MS;
+    return { holders: this.#holders, pending: hasTimedOut ? [] : pending };
   }
 
   async #poll(peerUrls: readonly string[]): Promise<Sighting['response']> {
@@ -114,7 +116,8 @@ export class LaterMembers {
 
   async #dropSurplusPods(): Promise<void> {
     const isNeeded = this.#config.joinsByItself && this.#holders.some(({ state }) => state === 'silent');
-    if (!isNeeded || performance.now() - this.#scaleReadAt < SCALE_INTERVAL_MS) return;
+    const isDue = this.#scaleReadAt === undefined || performance.now() - this.#scaleReadAt >= SCALE_INTERVAL_MS;
+    if (!isNeeded || !isDue) return;
     this.#scaleReadAt = performance.now();
     // Without access to the StatefulSet, any pod may return.
     const scale = await this.#deps.readScale?.().catch(() => undefined);

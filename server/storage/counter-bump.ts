@@ -24,8 +24,10 @@ export const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
 export function bumpedCounter(last: number, nowMs: number, bump = 0): number {
   const now = numberAt(nowMs);
   const isClockSet = now > numberAt(0);
-  const steps = Math.max(0, Math.ceil((last + RECOVERY_BUMP_MIN - now) / CLOCK_STEP));
-  return Math.max(last + bump, isClockSet ? now + steps * CLOCK_STEP : last + CLOCK_STEP);
+  if (!isClockSet) return last + Math.max(bump, CLOCK_STEP);
+  const clockBehindBy = Math.max(0, last + RECOVERY_BUMP_MIN - now);
+  const steps = Math.ceil(clockBehindBy / CLOCK_STEP);
+  return Math.max(last + bump, now + steps * CLOCK_STEP);
 }
 
 /** Returns the writes that replace each counter of sessions and locks with its result of `bumped`. */

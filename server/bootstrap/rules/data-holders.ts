@@ -42,7 +42,9 @@ export function withSighting(
   const isPolled = (holder: NamedPeer): boolean => shareAddress(holder.peerUrls, peerUrls);
   const others = holders.filter((holder) => !isPolled(holder));
   if (typeof response === 'string') {
-    if (response.includes(WAITING_TO_JOIN) || holders.find(isPolled)?.isSuperseded === true) return others;
+    const isEmpty = response.includes(WAITING_TO_JOIN);
+    const wasSuperseded = holders.find(isPolled)?.isSuperseded === true;
+    if (isEmpty || wasSuperseded) return others;
     return holders.map((holder) => (isPolled(holder) ? { ...holder, state: 'silent' } : holder));
   }
   const isKnown = others.length < holders.length;
@@ -50,8 +52,14 @@ export function withSighting(
   const isSuperseded = hasNewToken(observer.token ?? DEFAULT_CLUSTER_TOKEN, response);
   // The pods of a StatefulSet share their clients, so two clusters must not run there at once.
   if (isSuperseded && !shareAddress(observer.laterUrls, peerUrls)) return others;
-  const name = response.members.find(isPolled)?.name || (/\/\/([^.:]+)/.exec(peerUrls.join())?.[1] ?? '');
-  return [...others, { name, peerUrls, state: response.members.length > 0 ? 'running' : 'restored', isSuperseded }];
+  const name = response.members.find(isPolled)?.name || firstHostLabel(peerUrls);
+  const state = response.members.length > 0 ? 'running' : 'restored';
+  return [...others, { name, peerUrls, state, isSuperseded }];
+}
+
+/** Returns the first label of the first host name in `urls`. In a StatefulSet, that is the name of the pod. */
+function firstHostLabel(urls: readonly string[]): string {
+  return /\/\/([^.:]+)/.exec(urls.join())?.[1] ?? '';
 }
 
 /**
@@ -76,11 +84,13 @@ function hasOwnData(
 ): boolean {
   const isSibling = isKnown || shareAddress(observer.laterUrls, peerUrls);
   if (members.length === 0) return isSibling && [...bootstrapDisks.values()].some(isRestoreId);
-  const set = parsePodName(observer.name)?.base;
+  const statefulSet = parsePodName(observer.name)?.base;
   return members.some(({ name, peerUrls: listed }) => {
     // A member that was added, but has not started, has no name.
     if (shareAddress(listed, observer.peerUrls) && (name === observer.name || name === '')) return true;
-    return isSibling && (shareAddress(listed, peerUrls) || (set !== undefined && parsePodName(name)?.base === set));
+    const isPolledPeer = shareAddress(listed, peerUrls);
+    const isInStatefulSet = statefulSet !== undefined && parsePodName(name)?.base === statefulSet;
+    return isSibling && (isPolledPeer || isInStatefulSet);
   });
 }
 

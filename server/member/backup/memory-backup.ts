@@ -30,8 +30,9 @@ export async function openMemoryBackup({ node, clock, heap, store }: MemoryBacku
   const { machine, appliedPoint: applied } = node;
   const image = new StateImage(machine);
   const coordinationCount = machine.leases.size + machine.grants.size;
-  const coordinationBytes = machine.heapBytesOf('coordination') / Math.max(coordinationCount, 1);
-  let coordinationLeft = coordinationCount;
+  const averageCoordinationBytes = machine.heapBytesOf('coordination') / Math.max(coordinationCount, 1);
+  /** How many leases and locks of the image later writes can still replace. */
+  let replaceableCount = coordinationCount;
   const imageBytes = (machine.keyCount + coordinationCount) * POINTER_BYTES;
   /** The estimated heap of the data that only the image still refers to. */
   let replacedBytes = 0;
@@ -50,9 +51,10 @@ export async function openMemoryBackup({ node, clock, heap, store }: MemoryBacku
       const kv = image.keepReplaced(event);
       if (kv !== undefined) bytes += KEY_BYTES + kv.key.length + stringBytes(kv.value.length);
     }
-    const changes = Math.min(coordinationLeft, writes.filter(({ kind }) => COORDINATION_WRITES.has(kind)).length);
-    coordinationLeft -= changes;
-    bytes += Math.ceil(changes * coordinationBytes);
+    const coordinationWrites = writes.filter(({ kind }) => COORDINATION_WRITES.has(kind));
+    const replacedCount = Math.min(replaceableCount, coordinationWrites.length);
+    replaceableCount -= replacedCount;
+    bytes += Math.ceil(replacedCount * averageCoordinationBytes);
     replacedBytes += bytes;
     heap.hold(bytes);
     const isGuaranteed = replacedBytes <= heap.limitBytes * HEAP_GUARANTEED;

@@ -51,7 +51,8 @@ export class StateImage {
     const grants = machine.grants.entries();
     const pin = machine.pin(afterAllOf(this.revision));
     try {
-      for (let from: ByteString | undefined = ''; from !== undefined; ) {
+      let from: ByteString | undefined = '';
+      while (from !== undefined) {
         from = this.#collectKeys(machine, from);
         await pause();
       }

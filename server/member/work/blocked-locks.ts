@@ -78,9 +78,10 @@ export class BlockedLocks {
 
   /** A semaphore moves whenever it has a new holder. Any other lock blocks a writer until its oldest holder has left. */
   #blockerOf(name: ByteString): GrantEntry | undefined {
-    const { granted = [] } = this.#deps.node.machine.grants.queue(name) ?? {};
+    const granted = this.#deps.node.machine.grants.queue(name)?.granted ?? [];
     const [oldest] = granted;
-    const holder = oldest !== undefined && oldest.capacity > 0 ? granted.at(-1) : oldest;
+    const isSemaphore = oldest !== undefined && oldest.capacity > 0;
+    const holder = isSemaphore ? granted.at(-1) : oldest;
     return holder !== undefined && isHeld(holder) ? holder : undefined;
   }
 

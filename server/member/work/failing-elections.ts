@@ -27,9 +27,12 @@ export class FailingElections {
   failed(outcome: Outcome, now: number): void {
     const { name, token, durationMs } = outcome;
     const election = this.#elections.get(name) ?? { failures: new FailureSeries(outcome, now) };
-    const { failures, recoveredToken = Infinity } = election;
-    if (token > recoveredToken) failures.endAt(recoveredToken);
-    if (token >= recoveredToken) election.recoveredToken = undefined;
+    const { failures, recoveredToken } = election;
+    if (recoveredToken !== undefined && token >= recoveredToken) {
+      // If the recovered term itself has failed, the series continues.
+      if (token > recoveredToken) failures.endAt(recoveredToken);
+      election.recoveredToken = undefined;
+    }
     if (durationMs >= SERIES_GAP_MS) failures.endAt(token - 1);
     failures.add(outcome, 1, now);
     this.#elections.set(name, election);
@@ -45,11 +48,12 @@ export class FailingElections {
       const { failures } = election;
       const token = leaderTokenOf(state, name);
       if (token !== undefined && token > failures.newest.token) {
-        if (election.term?.token !== token) election.term = { token, seenAt: now };
+        if (election.term === undefined || election.term.token !== token) election.term = { token, seenAt: now };
         if (now - election.term.seenAt >= failures.recoveryMs) election.recoveredToken ??= token;
       }
       const keptMs = isFailing(election) ? REPORTED_MS : SERIES_GAP_MS;
-      const hasLongTerm = election.term?.token === token && now - (election.term?.seenAt ?? now) >= SERIES_GAP_MS;
+      const { term } = election;
+      const hasLongTerm = term !== undefined && term.token === token && now - term.seenAt >= SERIES_GAP_MS;
       if (now - failures.lastAt >= keptMs || hasLongTerm) this.#elections.delete(name);
     }
   }

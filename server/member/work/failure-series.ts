@@ -53,8 +53,9 @@ export class FailureSeries {
     this.#lastAt = now;
     if (token >= this.#newest.token) this.#newest = outcome;
     this.#failures.set(token, count);
-    const [firstReported = token] = this.#failures.keys();
-    if (this.#failures.size > TOKENS_MAX) this.#failures.delete(firstReported);
+    if (this.#failures.size <= TOKENS_MAX) return;
+    const [firstReported] = this.#failures.keys();
+    if (firstReported !== undefined) this.#failures.delete(firstReported);
   }
 
   /** Forgets the failures up to `token`. */

@@ -62,7 +62,8 @@ export class ReportedWork extends PeriodicTask {
       this.#record(outcome);
       if (kind.endsWith('-stalled'))
         this.#deps.onStall({ attempt: '', names: [name], metadata: byteStringFrom(Buffer.from(client)), token });
-      if (this.#unsent.push(outcome) > FORWARDED_MAX)
+      this.#unsent.push(outcome);
+      if (this.#unsent.length > FORWARDED_MAX)
         this.#unsent = keepRare(this.#unsent, FORWARDED_MAX / 2, (one) => [one.kind, ...groupOf(one.name)]);
     }
   }
@@ -113,5 +114,8 @@ export class ReportedWork extends PeriodicTask {
 
 /** Without this check, a finding could name another object than the one whose permission was checked. */
 function hasDirectory({ kind, name }: Outcome): boolean {
-  return name.slice(0, name.lastIndexOf('/') + 1).endsWith(DIRECTORIES[kind] ?? '');
+  const directory = DIRECTORIES[kind];
+  if (directory === undefined) return true;
+  const parent = name.slice(0, name.lastIndexOf('/') + 1);
+  return parent.endsWith(directory);
 }

@@ -53,7 +53,8 @@ export class ClusterLevel {
   #raised: { readonly term: Term; readonly level: number } = { term: 0, level: 0 };
   /** When this member first knew both a leader and each peer. */
   readonly #expectedSince = new Map<NodeId, number>();
-  #now = 0;
+  /** The time of the last call of `recordPeers`. */
+  #recordedAt = 0;
 
   constructor(deps: ClusterLevelDeps) {
     this.#deps = deps;
@@ -63,7 +64,7 @@ export class ClusterLevel {
   recordPeers(now: number): void {
     const { raft, transport, peerLevels } = this.#deps;
     const members = raft.conf.voters.concat(raft.conf.learners);
-    this.#now = now;
+    this.#recordedAt = now;
     for (const id of this.#expectedSince.keys()) if (!members.includes(id)) this.#expectedSince.delete(id);
     for (const id of members) {
       if (raft.leader !== 0n && !this.#expectedSince.has(id)) this.#expectedSince.set(id, now);
@@ -107,17 +108,19 @@ export class ClusterLevel {
     const { raft, transport, peerLevels, features } = this.#deps;
     let late: Obstacle | undefined;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
-      const knows = id === raft.id ? features.known : transport.levelOf(id);
-      if (knows !== undefined && knows < level) return { refusal: `${memberName(id)} runs an older release` };
-      if (knows !== undefined || isRepair) continue;
-      const last = peerLevels.get(id);
+      const currentLevel = id === raft.id ? features.known : transport.levelOf(id);
+      if (currentLevel !== undefined && currentLevel < level)
+        return { refusal: `${memberName(id)} runs an older release` };
+      if (currentLevel !== undefined || isRepair) continue;
+      const lastLevel = peerLevels.get(id);
       const absent = `${memberName(id)} is not connected, and`;
-      if (last === undefined) {
+      if (lastLevel === undefined) {
         const refusal = `${absent} the leader does not know its release: start or remove that member`;
-        const missingMs = this.#now - (this.#expectedSince.get(id) ?? this.#now);
-        if (missingMs >= LATE_MEMBER_MS) return { refusal };
+        const expectedSince = this.#expectedSince.get(id);
+        const isDown = expectedSince !== undefined && this.#recordedAt - expectedSince >= LATE_MEMBER_MS;
+        if (isDown) return { refusal };
         late ??= { refusal, isLate: true };
-      } else if (last < level) return { refusal: `${absent} last ran an older release` };
+      } else if (lastLevel < level) return { refusal: `${absent} last ran an older release` };
     }
     return late;
   }

@@ -23,7 +23,7 @@ export class SessionRefresh {
   readonly #deps: SessionRefreshDeps;
   /** For each session, its last write and the first refresh since then. */
   readonly #refreshed = new WeakMap<object, { readonly applied: number; readonly since: number }>();
-  #nextAt = 0;
+  #nextRoundAt = 0;
 
   constructor(deps: SessionRefreshDeps) {
     this.#deps = deps;
@@ -31,18 +31,21 @@ export class SessionRefresh {
 
   /** Refreshes the sessions that have been idle for half of their TTL. Call it only on the leader, during an outage. */
   tick(now: number): void {
-    if (now < this.#nextAt) return;
-    this.#nextAt = now + ROUND_MS;
+    if (now < this.#nextRoundAt) return;
+    this.#nextRoundAt = now + ROUND_MS;
     const { raft, encode } = this.#deps;
     const sessions = this.#deps.sessions();
     let count = 0;
     for (const session of sessions.all()) {
       const { info } = session;
-      if (info.settled === SETTLED_WHEN_CLOSED || sessions.timeMs - info.contactMs < info.ttlMs / 2) continue;
+      const isClosed = info.settled === SETTLED_WHEN_CLOSED;
+      const idleMs = sessions.timeMs - info.contactMs;
+      if (isClosed || idleMs < info.ttlMs / 2) continue;
       const first = this.#refreshed.get(session);
-      if (first?.applied !== info.applied) this.#refreshed.set(session, { applied: info.applied, since: now });
+      const isFirstSinceWrite = first === undefined || first.applied !== info.applied;
       // Some lease may always be waiting, and the sessions of dead clients must not pile up.
-      else if (now - first.since > SESSION_TTL_MS_MAX) continue;
+      if (!isFirstSinceWrite && now - first.since > SESSION_TTL_MS_MAX) continue;
+      if (isFirstSinceWrite) this.#refreshed.set(session, { applied: info.applied, since: now });
       // Apply records the contact and then rejects the sequence number 0, so the client's numbers stay unused.
       const stamp = { session: info.id, sequence: 0, settled: 0 };
       const { ok } = raft.proposeOwn(encode({ kind: 'void' }, { stamp, caller: MEMBER }));

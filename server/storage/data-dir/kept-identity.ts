@@ -15,7 +15,9 @@ export class KeptIdentityFile implements IdentityFile {
 
   /** Remembers the content. Call it when the member has loaded its data. */
   async keep(): Promise<void> {
-    await this.#inTurn(async () => (this.#text = await this.#file.read()));
+    await this.#inTurn(async () => {
+      this.#text = await this.#file.read();
+    });
   }
 
   async read(): Promise<string | undefined> {

@@ -27,5 +27,11 @@ export async function openPeerLevels(
   levels.delete(memberId);
   const save = () => file.save(heading(boot) + [...levels].map(([id, at]) => `${id.toString(16)} ${at}\n`).join(''));
   if (text !== '' || levels.size > 0) await save();
-  return { get: (peer) => levels.get(peer), set: (peer, level) => (levels.set(peer, level), save()) };
+  return {
+    get: (peer) => levels.get(peer),
+    set(peer, level) {
+      levels.set(peer, level);
+      return save();
+    },
+  };
 }

@@ -20,7 +20,7 @@ function iteratorOf(state: StateInMemory): EngineIterator {
       let bytes = 0;
       while (pairs.length < maxEntries && bytes < engineLimits.iterateBytesTarget) {
         const { value: op } = ops.next();
-        if (op?.type !== 'put') break;
+        if (op === undefined || op.type !== 'put') break;
         pairs.push([op.key, op.value]);
         bytes += op.value.length;
       }

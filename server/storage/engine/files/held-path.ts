@@ -17,15 +17,15 @@ export class HeldPath {
     const found = statSync(this.path, { bigint: true, throwIfNoEntry: false });
     if (found === undefined) return 'missing';
     // Some file systems renumber their inodes, so the open file must confirm a difference.
-    if (!this.#is(found)) this.#held = fstatSync(this.#descriptor, { bigint: true });
-    return this.#is(found) ? Number(found.size) : 'replaced';
+    if (!this.#isHeldFile(found)) this.#held = fstatSync(this.#descriptor, { bigint: true });
+    return this.#isHeldFile(found) ? Number(found.size) : 'replaced';
   }
 
   close(): void {
     closeSync(this.#descriptor);
   }
 
-  #is({ dev, ino }: BigIntStats): boolean {
+  #isHeldFile({ dev, ino }: BigIntStats): boolean {
     return dev === this.#held.dev && ino === this.#held.ino;
   }
 }

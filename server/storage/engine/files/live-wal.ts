@@ -19,7 +19,8 @@ export class LiveWal {
   readonly #folder: EngineFolder;
   readonly #mark: SyncMark;
   #directory: HeldPath | undefined;
-  #known: { readonly number: number; readonly file: HeldPath; size: number } | undefined;
+  /** The newest WAL that a check has found, and its size at the last check. */
+  #wal: { readonly number: number; readonly file: HeldPath; size: number } | undefined;
 
   constructor(folder: EngineFolder, mark: SyncMark) {
     this.#folder = folder;
@@ -54,33 +55,34 @@ export class LiveWal {
   }
 
   close(): void {
-    this.#known?.file.close();
+    this.#wal?.file.close();
     this.#directory?.close();
-    this.#known = undefined;
+    this.#wal = undefined;
     this.#directory = undefined;
   }
 
   #isInPlace(): boolean {
-    const known = this.#known;
-    const size = known?.file.find();
-    if (known === undefined || typeof size !== 'number') return false;
-    if (size < known.size) this.damagedNumber = known.number;
-    known.size = size;
+    const wal = this.#wal;
+    if (wal === undefined) return false;
+    const size = wal.file.find();
+    if (size === 'missing' || size === 'replaced') return false;
+    if (size < wal.size) this.damagedNumber = wal.number;
+    wal.size = size;
     return true;
   }
 
   /** The engine itself deletes a WAL only after it has created one with a higher number. */
   #followNewest(): boolean {
-    const previous = this.#known?.number ?? -1;
+    const previous = this.#wal?.number;
     const { logs } = this.#folder.namesSync();
-    const number = [...logs.keys()].reduce((a, b) => Math.max(a, b), previous);
+    const number = [...logs.keys()].reduce((a, b) => Math.max(a, b), previous ?? 0);
     const name = logs.get(number);
     if (name === undefined) return false;
     const file = new HeldPath(join(this.#folder.path, name));
     // Another file has the name of the WAL, as after a rotation by logrotate.
     if (number === previous) this.damagedNumber = number;
-    this.#known?.file.close();
-    this.#known = { number, file, size: 0 };
+    this.#wal?.file.close();
+    this.#wal = { number, file, size: 0 };
     return true;
   }
 }

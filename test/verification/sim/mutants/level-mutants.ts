@@ -38,7 +38,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     name: 'feature level ignores the last release of a member',
     focus: PEER_LEVELS,
     hazard: 'The feature level rises while a member is down that was last seen with the older release.',
-    replacements: [{ file: LEVEL, find: 'if (last < level)', replace: 'if (last < 0)' }],
+    replacements: [{ file: LEVEL, find: 'if (lastLevel < level)', replace: 'if (lastLevel < 0)' }],
   },
   {
     name: 'feature level rises without a connected majority',

@@ -31,7 +31,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'bootstrap/new-cluster.ts',
-        find: '(hasListened && later.holderUrls.length === 0)',
+        find: 'hasListened && later.holderUrls.length === 0',
         replace: 'hasListened',
       },
     ],
