@@ -100,9 +100,9 @@ export const doctor: Command = async (call) => {
 /** The count follows the conclusion and avoids the word "warning", because scripts match both. */
 function advisorySuffix(findings: readonly Finding[]): string {
   const count = findings.filter(({ isAdvisory }) => isAdvisory).length;
-  return count === 0 || findings[0]?.level === 'critical'
-    ? ''
-    : `; ${count} ${count === 1 ? 'advisory' : 'advisories'}`;
+  const isCritical = findings[0]?.level === 'critical';
+  if (count === 0 || isCritical) return '';
+  return `; ${count} ${count === 1 ? 'advisory' : 'advisories'}`;
 }
 
 function adviceText({ effect, advice }: Finding): string {

@@ -46,9 +46,9 @@ export const ls: Command = async (call) => {
   const { queues, note } = await queuesInUse(call);
   const failing = await failingElections(await call.cluster());
   const inUse = queues.filter(({ kind }) => kind === 'election').map((queue) => withFailures(queue, failing));
-  const inBackoff = failing.filter(
-    ({ name, fullName }) => name.startsWith(call.args[0] ?? '') && !inUse.some((one) => one.fullName.equals(fullName)),
-  );
+  const prefix = call.args[0] ?? '';
+  const isInUse = ({ fullName }: Election): boolean => inUse.some((election) => election.fullName.equals(fullName));
+  const inBackoff = failing.filter((election) => election.name.startsWith(prefix) && !isInUse(election));
   const rows = [...inUse, ...inBackoff].sort((a, b) => a.fullName.compare(b.fullName));
   return listView<Election>({
     rows,

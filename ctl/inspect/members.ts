@@ -67,11 +67,13 @@ export async function requiredAddresses({ admin, target }: ClusterAccess): Promi
       ({ header }) => header.memberId,
       () => undefined,
     );
-  const reached = await Promise.all(given.map(idAt));
+  const reachedIds = await Promise.all(given.map(idAt));
   const required = await Promise.all(
-    others.map(async ({ id, address }) =>
-      reached.includes(id) && (await idAt(address)) === undefined ? [] : [address],
-    ),
+    others.map(async ({ id, address }) => {
+      if (!reachedIds.includes(id)) return [address];
+      const isReachable = (await idAt(address)) !== undefined;
+      return isReachable ? [address] : [];
+    }),
   );
   return [...new Set([...given, ...required.flat()])];
 }

@@ -102,7 +102,9 @@ export class RealCalls {
       if (outer !== undefined) outer.undelivered += 1;
       call.deliver = () => {
         deliver();
-        if (outer !== undefined && --outer.undelivered === 0) outer.onDelivered?.();
+        if (outer === undefined) return;
+        outer.undelivered -= 1;
+        if (outer.undelivered === 0) outer.onDelivered?.();
       };
       resume();
       this.closeOrphans();
@@ -167,8 +169,8 @@ export class RealCalls {
   async #waitForCalls(): Promise<void> {
     const thaw = this.#scheduler.freeze();
     const isPending = ({ deliver }: Call): boolean => deliver === undefined;
-    const isNew = (call: Call): boolean =>
-      isPending(call) && call.blockedMs === undefined && (call.nesting?.undelivered ?? 0) === 0;
+    const awaitsInnerResult = ({ nesting }: Call): boolean => nesting !== undefined && nesting.undelivered > 0;
+    const isNew = (call: Call): boolean => isPending(call) && call.blockedMs === undefined && !awaitsInnerResult(call);
     this.#stride?.cancel();
     do {
       await this.#untilNone(isNew, this.#blockedAfterMs());

@@ -62,7 +62,8 @@ export function currentPlace(): Place {
 /** Returns whether Quorate's own code has called the running function `callee`. `whenHeld` only forwards a call. */
 export function isCalledByQuorate(callee: AnyFunction): boolean {
   const [caller = '', outer = ''] = callSites(callee, 2).map((site) => site.getFileName() ?? '');
-  return isOwnFile(isOwnFile(caller, /^client[/\\]api[/\\]when-held\./) ? outer : caller);
+  const isForwarded = isOwnFile(caller, /^client[/\\]api[/\\]when-held\./);
+  return isOwnFile(isForwarded ? outer : caller);
 }
 
 function chooseFrames(sites: readonly NodeJS.CallSite[]): readonly NodeJS.CallSite[] {

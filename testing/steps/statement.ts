@@ -11,7 +11,8 @@ const SHOWN_LENGTH_MAX = 80;
 /** Adds the statement of a call to its place, if the call is a query or takes a connection. */
 export function withStatement(place: Place, method: string | undefined, [query]: readonly unknown[]): Place {
   if (method === 'connect') return { ...place, statement: method };
-  const sql = method === 'query' && (typeof query === 'string' ? query : propertyOf(query, 'text'));
+  if (method !== 'query') return place;
+  const sql = typeof query === 'string' ? query : propertyOf(query, 'text');
   if (typeof sql !== 'string') return place;
   const line = sql.slice(0, LENGTH_MAX).replaceAll(/\s+/g, ' ').trim();
   return {
