@@ -107,12 +107,17 @@ export class Members {
     const findLeader = async (candidate: string): Promise<string> => {
       const probe = { ...options, endpoint: candidate, timeout: Math.min(options.timeout ?? PROBE_MS, PROBE_MS) };
       const { header } = (await this.#rpc.read(await maintenanceService(), 'status', {}, probe)).response;
-      if (header?.memberId === response.leader && header.clusterId === response.header?.clusterId) return candidate;
+      const isLeader = header?.memberId === response.leader && header.clusterId === response.header?.clusterId;
+      if (isLeader) return candidate;
       throw new QuorateError('NO_LEADER', { member: candidate });
+    };
+    const findAmongEndpoints = (): Promise<string> => {
+      const endpoints = new Set([endpoint, ...this.#endpoints()]);
+      return Promise.any([...endpoints].map(findLeader));
     };
     // The advertised address comes first, because an endpoint may be a load balancer.
     const address = await findLeader(advertised)
-      .catch(() => Promise.any([...new Set([endpoint, ...this.#endpoints()])].map(findLeader)))
+      .catch(findAmongEndpoints)
       .catch(() => advertised);
     await this.#rpc.write(await maintenanceService(), 'moveLeader', { targetID }, { ...options, endpoint: address });
     return true;

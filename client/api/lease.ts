@@ -99,7 +99,8 @@ export class Lease implements AsyncDisposable {
   #wasLostInOutage = false;
   readonly #serial = nextSerial();
   readonly #stalls: LeaseStalls;
-  #givenUpAt = Infinity;
+  /** When the first call of `giveUp` ended. */
+  #givenUpAt: number | undefined;
   /** The number of finished callbacks whose work is not recorded yet. */
   #unrecorded = 0;
   #recorded: Deferred<void> | undefined;
@@ -187,9 +188,9 @@ export class Lease implements AsyncDisposable {
     return this.#stalls;
   }
 
-  /** @internal @hidden The time since the cluster responded to `giveUp`. It is negative until then. */
-  get givenUpForMs(): number {
-    return this.#args.deps.clock.now() - this.#givenUpAt;
+  /** @internal @hidden Whether the cluster responded to `giveUp` at least `ms` ago. */
+  hasBeenGivenUpFor(ms: number): boolean {
+    return this.#givenUpAt !== undefined && this.#args.deps.clock.now() - this.#givenUpAt >= ms;
   }
 
   /** @internal Whether the grace period is running. */
@@ -210,7 +211,7 @@ export class Lease implements AsyncDisposable {
   assertAlive(): void {
     const { state } = this;
     if (state === 'held') return;
-    if (state === 'lost') throw this.#lost();
+    if (state === 'lost') throw this.#lossError();
     if (this.#outage !== undefined) throw inGrace(this.id);
     this.#args.deps.leaseKeeper.verify(this.#kept);
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
@@ -260,8 +261,10 @@ export class Lease implements AsyncDisposable {
 
   /** @internal Renews a lease with `releaseOnDisconnect` early, so that `proveAlive` keeps succeeding. */
   refreshProof(): void {
-    const { reconnectMs = Infinity, deps } = this.#args;
-    if (deps.clock.now() - this.#renewedAt.now > reconnectMs / 2) deps.leaseKeeper.verify(this.#kept);
+    const { reconnectMs, deps } = this.#args;
+    if (reconnectMs === undefined) return;
+    const sinceRenewalMs = deps.clock.now() - this.#renewedAt.now;
+    if (sinceRenewalMs > reconnectMs / 2) deps.leaseKeeper.verify(this.#kept);
   }
 
   /** @internal */
@@ -307,7 +310,7 @@ export class Lease implements AsyncDisposable {
     if (this.#end === undefined && this.#unrecorded > 0)
       this.#wasLostInOutage = this.#args.deps.state() !== 'connected';
     await this.#args.revoker.giveUp(this.end('it was revoked'), this.recording);
-    this.#givenUpAt = Math.min(this.#givenUpAt, this.#args.deps.clock.now());
+    this.#givenUpAt ??= this.#args.deps.clock.now();
   }
 
   /**
@@ -327,7 +330,7 @@ export class Lease implements AsyncDisposable {
     this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.remainingMs, cause };
     if (this.#loss !== undefined) this.#end = { ...this.#end, lost: true };
     leaseKeeper.release(this.#kept);
-    this.#ended.abort(this.#lost());
+    this.#ended.abort(this.#lossError());
     this.#wake();
     return this.#end;
   }
@@ -345,7 +348,7 @@ export class Lease implements AsyncDisposable {
     printAsJson(Lease);
   }
 
-  #lost(): QuorateError {
+  #lossError(): QuorateError {
     const error = new QuorateError('LEASE_LOST', { detail: `lease ${this.id} has ended: ${this.endCause}` });
     return this.wasEndedByClient ? error : withOrigin(error, { kind: 'loss', serial: this.#serial });
   }

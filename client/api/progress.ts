@@ -47,10 +47,14 @@ export function onProgress(handle: object, listener: () => void): void {
 
 /** Throws INVALID_ARGUMENT unless the option is absent or above 0. */
 export function checkProgressTimeout(ms: unknown): void {
-  if (!isLimit(ms ?? Infinity)) throw invalidLimit(ms);
+  if (ms === undefined || ms === null) return;
+  if (!isLimit(ms)) throw invalidLimit(ms);
 }
 
-/** Returns the option of a method that ignored it in earlier releases. A wrong value there is only a warning. */
+/**
+ * Returns the `progressTimeout` in the options, or Infinity for no limit. A wrong value causes only a warning, because
+ * the methods that call this function ignored the option in earlier releases.
+ */
 export function progressTimeoutOf(policy: OptionPolicy, { progressTimeout }: ProgressOptions): number {
   const ms = progressTimeout ?? Infinity;
   if (isLimit(ms)) return ms;

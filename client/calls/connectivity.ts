@@ -31,7 +31,8 @@ export function createConnectivity(options: Options): Connectivity {
     guarded: (connection) => (guard ? new GuardedConnection(guard, connection) : connection),
   });
   const authenticator = auth && new Authenticator(auth, connections, clock);
-  const tokens = authenticator ?? (tls?.certFile || tls?.cert ? certificateOnly : noTokens);
+  const hasCertificate = Boolean(tls?.certFile || tls?.cert);
+  const tokens = authenticator ?? (hasCertificate ? certificateOnly : noTokens);
   const guard =
     transport.isSingleCluster === true
       ? undefined

@@ -114,7 +114,8 @@ export class History {
       if (this.#hasNewClusterId || revision < seenRevision) {
         this.#endVerification();
         this.#hasNewClusterId = false;
-        this.#options.stats.seenRevision = this.#replacedAt = revision;
+        this.#replacedAt = revision;
+        this.#options.stats.seenRevision = revision;
         return this.#options.onReplaced({ kind: 'historyReplaced', revision, seenRevision });
       }
       // A watch that is ahead of the whole cluster got its revision before a restore or rebuild.

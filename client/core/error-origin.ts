@@ -11,10 +11,11 @@ export interface Origin {
 }
 
 const origins = new WeakMap<object, Origin>();
-let serials = 0;
+let lastSerial = 0;
 
 export function nextSerial(): number {
-  return (serials += 1);
+  lastSerial += 1;
+  return lastSerial;
 }
 
 export function originOf(error: unknown): Origin | undefined {

@@ -96,8 +96,9 @@ export class LeaseDeadline {
 
   /** The monotonic time from which the cluster may have ended the lease. */
   get expiresAt(): number {
-    const reconnectBy = (this.disconnectedAt?.now ?? Infinity) + this.#reconnectMs;
-    return Math.min(reconnectBy, this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT));
+    const ttlEndsAt = this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT);
+    if (this.disconnectedAt === undefined) return ttlEndsAt;
+    return Math.min(ttlEndsAt, this.disconnectedAt.now + this.#reconnectMs);
   }
 
   #remaining(at: Moment): number {

@@ -6,8 +6,10 @@ export class LeaseStalls {
   readonly #deps: { readonly clock: Clock };
   readonly #lease: { readonly ttlMs: number };
   #renewedAt: number;
-  #endedMs = 0;
-  #recoverySerial = 0;
+  /** The total length of the stalls that have ended. */
+  #pastStallsMs = 0;
+  /** The serial number at which the last stall ended. Undefined until a stall has ended. */
+  #recoverySerial: number | undefined;
 
   constructor(deps: { readonly clock: Clock }, lease: { readonly ttlMs: number }, renewedAt: number) {
     this.#deps = deps;
@@ -18,17 +20,22 @@ export class LeaseStalls {
   /** The length of all stalls, including a current one. */
   get totalMs(): number {
     const gapMs = this.#deps.clock.now() - this.#renewedAt;
-    return this.#endedMs + (gapMs > this.#lease.ttlMs / 2 ? gapMs : 0);
+    return this.#pastStallsMs + (gapMs > this.#lease.ttlMs / 2 ? gapMs : 0);
   }
 
-  /** The serial number at which the last stall ended, or 0 before the first. It is Infinity during a stall. */
-  get recoverySerial(): number {
-    return this.totalMs > this.#endedMs ? Infinity : this.#recoverySerial;
+  get #isStalled(): boolean {
+    return this.totalMs > this.#pastStallsMs;
+  }
+
+  /** Whether the lease is stalled now, or has recovered from a stall after `serial` was issued. */
+  hasStalledSince(serial: number): boolean {
+    if (this.#isStalled) return true;
+    return this.#recoverySerial !== undefined && serial < this.#recoverySerial;
   }
 
   onRenewed(renewedAt: number): void {
-    if (this.recoverySerial === Infinity) this.#recoverySerial = nextSerial();
-    this.#endedMs = this.totalMs;
+    if (this.#isStalled) this.#recoverySerial = nextSerial();
+    this.#pastStallsMs = this.totalMs;
     this.#renewedAt = renewedAt;
   }
 }

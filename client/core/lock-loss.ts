@@ -32,7 +32,9 @@ const CAUSES_MAX = 8;
 export function isLockLost(error: unknown): boolean {
   for (const next of withCauses(error)) {
     if (NO_LOSS in Object(propertyOf(next, 'cause'))) return false;
-    if (isQuorateError(next) ? LOSS_CODES.has(next.code) : EVICTED in Object(next) || isStaleClaim(next)) return true;
+    if (isQuorateError(next)) {
+      if (LOSS_CODES.has(next.code)) return true;
+    } else if (EVICTED in Object(next) || isStaleClaim(next)) return true;
   }
   return false;
 }

@@ -14,6 +14,9 @@ export const STALE_CLAIM = 'QF001';
 export function isStaleClaim(error: unknown): boolean {
   // Prisma keeps the state in `meta`, and Sequelize in `original`.
   const meta = propertyOf(error, 'meta');
-  if ([error, meta, propertyOf(error, 'original')].some((one) => sqlStateOf(one) === STALE_CLAIM)) return true;
-  return propertyOf(propertyOf(propertyOf(meta, 'driverAdapterError'), 'cause'), 'originalCode') === STALE_CLAIM;
+  const candidates = [error, meta, propertyOf(error, 'original')];
+  if (candidates.some((candidate) => sqlStateOf(candidate) === STALE_CLAIM)) return true;
+  const adapterError = propertyOf(meta, 'driverAdapterError');
+  const driverError = propertyOf(adapterError, 'cause');
+  return propertyOf(driverError, 'originalCode') === STALE_CLAIM;
 }

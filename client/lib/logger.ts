@@ -55,8 +55,10 @@ const warnedAt = new WeakMap<object, Map<string, number>>();
 /** Returns true at most once a minute for each logger and `key`, which must not contain user input. */
 export function isDueThisMinute(logger: object, now: number, key: string): boolean {
   const times = warnedAt.get(logger) ?? new Map<string, number>();
-  if (now - (times.get(key) ?? -Infinity) < MINUTE_MS) return false;
-  warnedAt.set(logger, times.set(key, now));
+  const lastAt = times.get(key);
+  if (lastAt !== undefined && now - lastAt < MINUTE_MS) return false;
+  times.set(key, now);
+  warnedAt.set(logger, times);
   return true;
 }
 

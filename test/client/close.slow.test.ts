@@ -104,6 +104,7 @@ const ofLease: Rows<Lease> = {
   proveAlive: nothing,
   refreshProof: nothing,
   hasLapsedSince: nothing,
+  hasBeenGivenUpFor: nothing,
 };
 
 const txn: Rows<Txn> = {

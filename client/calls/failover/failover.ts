@@ -154,7 +154,10 @@ export class Failover<Owner extends LinkOwner> implements Seeker {
   }
 
   search(): Search<ManagedConnection> | undefined {
-    if (!this.#isRunning || this.#isLoggingIn) return (this.#startedAt = undefined);
+    if (!this.#isRunning || this.#isLoggingIn) {
+      this.#startedAt = undefined;
+      return undefined;
+    }
     const serving = this.#all.find((owner) => this.#isServing(owner));
     if (serving !== undefined) {
       // A handshake only pauses the search. A learner sends a heartbeat before it refuses a session, and a search that

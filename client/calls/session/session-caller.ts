@@ -334,7 +334,8 @@ export class SessionCaller implements Caller {
     const isNew = this.#sessionId !== welcome.sessionId;
     this.#sessionId = welcome.sessionId;
     if (welcome.clusterId !== this.#clusterId) this.#leaderMove.forgetTerm();
-    this.#clusterId = this.#options.history.clusterId = welcome.clusterId;
+    this.#clusterId = welcome.clusterId;
+    this.#options.history.clusterId = welcome.clusterId;
     if (isNew) this.#ledger.begin(welcome);
     else this.#ledger.resume(welcome);
     this.#pending.requestBytesMax = welcome.requestBytesMax;

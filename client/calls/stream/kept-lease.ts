@@ -120,9 +120,12 @@ export class KeptLease implements HeldLease {
 
   /** The longest delay between two new streams that leaves this lease several tries. Infinity unless it is overdue. */
   get retryMsMax(): number {
-    if (this.isDisconnected) return Math.min(this.ttlMs / 12, (this.binding?.reconnectMs ?? Infinity) / 3);
+    const overdueRetryMs = this.ttlMs / 12;
+    if (this.isDisconnected)
+      return this.binding === undefined ? overdueRetryMs : Math.min(overdueRetryMs, this.binding.reconnectMs / 3);
     // Timers of Node.js can fire a millisecond early.
-    return this.#clock.now() + 2 >= this.#deadline.renewAt + this.responseTimeoutMs ? this.ttlMs / 12 : Infinity;
+    const isOverdue = this.#clock.now() + 2 >= this.#deadline.renewAt + this.responseTimeoutMs;
+    return isOverdue ? overdueRetryMs : Infinity;
   }
 
   /** The next deadline. An outage grace has one per TTL, because the leader waits that long for returning clients. */

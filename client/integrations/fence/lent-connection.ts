@@ -75,7 +75,10 @@ export async function lend<Connection extends object, Result>(
 /** Reports `error` in the way that the caller of a statement expects: by callback, exception (a cursor) or promise. */
 function failStatement(args: readonly unknown[], error: Error): Promise<never> | undefined {
   const callback = [args.at(-1), propertyOf(args[0], 'callback')].find((value) => typeof value === 'function');
-  if (callback !== undefined) return void Promise.resolve().then(() => callback(error));
+  if (callback !== undefined) {
+    void Promise.resolve().then(() => callback(error));
+    return undefined;
+  }
   if (hasMethod(args[0], 'submit')) throw error;
   return Promise.reject(error);
 }

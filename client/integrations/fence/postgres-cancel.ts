@@ -61,8 +61,12 @@ export function cancelStatement(client: object): Promise<boolean> {
 
 /** Returns false for `pg-native`, for an adapter's own object, and for a custom `stream` that does not lead to `port`. */
 function isCancelable(client: object): client is Session {
-  const [host, wire] = [propertyOf(client, 'host'), propertyOf(client, 'connection')];
+  const host = propertyOf(client, 'host');
+  const wire = propertyOf(client, 'connection');
   if (typeof host !== 'string' || typeof propertyOf(client, 'processID') !== 'number') return false;
   if (!hasMethod(wire, 'cancel') || !hasMethod(wire, 'requestSsl')) return false;
-  return host.startsWith('/') || propertyOf(propertyOf(wire, 'stream'), 'remotePort') === propertyOf(client, 'port');
+  const isUnixSocket = host.startsWith('/');
+  if (isUnixSocket) return true;
+  const socket = propertyOf(wire, 'stream');
+  return propertyOf(socket, 'remotePort') === propertyOf(client, 'port');
 }

@@ -147,8 +147,8 @@ async function abandon(transaction: SqlTransaction, cause?: unknown): Promise<vo
     await within(ROLLBACK_MS, rollback, cause);
   } catch (error) {
     // An adapter may have no replacement for a closed connection.
-    const isSaved = !transaction.canClose && (await cancelAndRollBack(transaction, rollback));
-    if (!isSaved) return transaction.discard(error);
+    const hasRolledBack = !transaction.canClose && (await cancelAndRollBack(transaction, rollback));
+    if (!hasRolledBack) return transaction.discard(error);
   }
   await transaction.release();
 }

@@ -101,8 +101,9 @@ function checkOut<Connection extends { release(): void }>(
 /** Also rejects a single connection or a callback-style `mysql2` pool, which could fail later as an unhandled error. */
 function assertPool(pool: SqlPool): void {
   const rule = 'a fence needs a pool of pg or of mysql2/promise';
-  // The `connect` of TypeORM's DataSource returns no connection.
-  if ((!hasMethod(pool, 'connect') && !hasMethod(pool, 'getConnection')) || 'entityMetadatas' in pool)
+  const canConnect = hasMethod(pool, 'connect') || hasMethod(pool, 'getConnection');
+  // TypeORM's DataSource has `entityMetadatas`, and its `connect` returns no connection.
+  if (!canConnect || 'entityMetadatas' in pool)
     throw invalidArgument(`${wrongType(rule, pool).detail}. With an ORM, call quorate_claim: see docs/guides/orms.md`);
   const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool;
   const takesCallbacks = 'getConnection' in pool && 'promise' in pool;

@@ -39,7 +39,7 @@ export function instrumentCallbacks(instruments: Instruments): () => void {
     // The message of a QuorateError may contain keys and lock names.
     if (!isQuorateError(event.error))
       span.recordException(event.error instanceof Error ? event.error : messageOf(event.error));
-    // A callback can also throw undefined, which `endSpan` takes for a success.
+    // A callback can also throw undefined. `endSpan` would record that as a success, so null replaces it.
     endSpan(span, event.error ?? null, instruments);
   };
   // The other values of the context stay, such as baggage and the suppression of tracing.

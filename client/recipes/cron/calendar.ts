@@ -63,14 +63,20 @@ export class Calendar {
    * When retrying a run, pass as `decided` the newest scheduled time that was already handled. The retry is then
    * allowed, even with `skip`, until a run after `decided` is due. The runs between `slot` and `decided` do not prevent
    * it, because they were skipped for overlapping with the run that is being retried.
+   *
+   * `waitedMs` is the time that the run has waited for an earlier callback. It counts only toward `startWithin`.
    */
   isInTime(slot: number, now: number, decided?: number, waitedMs = 0): boolean {
     const { missed, startWithin } = this.#spec;
     const lateMs = now - this.dueAt(slot);
     if (lateMs > startWithin) return false;
-    if (lateMs <= LATE_MS + waitedMs || typeof missed === 'object') return true;
-    const next = this.#slots.next(Math.max(slot, decided ?? slot));
-    return (missed === 'once' || decided !== undefined) && (next === undefined || this.dueAt(next) > now);
+    const isMissed = lateMs > LATE_MS + waitedMs;
+    const runsAllMissed = typeof missed === 'object';
+    if (!isMissed || runsAllMissed) return true;
+    const isRetry = decided !== undefined;
+    const next = this.#slots.next(isRetry ? Math.max(slot, decided) : slot);
+    const isNewestDue = next === undefined || this.dueAt(next) > now;
+    return isNewestDue && (missed === 'once' || isRetry);
   }
 
   /**

@@ -60,7 +60,9 @@ export async function perform(args: RunArgs): Promise<void> {
       isTaken = await underLease(use.lease, late, (either) => claim.take(pending, use.lease, either));
       onDecided(isTaken ? claim.id : undefined);
       let mayContinue = true;
-      for (let next = pending[0]; isTaken && mayContinue && next !== undefined; next = pending[0]) {
+      while (isTaken && mayContinue) {
+        const next = pending[0];
+        if (next === undefined) break;
         mayContinue = await performOne(args, claim, next, pending.slice(1), use);
         pending.shift();
       }
@@ -129,9 +131,10 @@ async function performOne(
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(args, attempt, 'could not record the result', error);
     const { lease } = use;
+    const keepsLaterRuns = later.length > unstarted.length;
     void retryCleanup(deps, lease, () =>
       recording.then(
-        () => (later.length > unstarted.length ? claim.returnRuns(later, lease.signal) : undefined),
+        () => (keepsLaterRuns ? claim.returnRuns(later, lease.signal) : undefined),
         () => claim.settle(attempt, end, { keep: policy.keep, unstarted: later }, lease.signal),
       ),
     );
@@ -201,8 +204,8 @@ async function runJob(
     handle: run,
     lease: grant.heldOn,
     task,
-    // The limits also apply after a loss, because this instance's retry waits for the job.
-    isWatched: () => !(deps.tasks.stopSignal.aborted && grant.signal.aborted),
+    // The limits also apply after a loss, because this instance's retry waits for the job. A closing client starts no retry.
+    isWatched: () => !grant.signal.aborted || !deps.tasks.stopSignal.aborted,
     identify: () => ({ kind: 'lock-stalled', name: grant.firstName, token: grant.token }),
     onStall: (stall) => {
       // This wins the race with a job that returns because of its signal.

@@ -20,7 +20,8 @@ export interface Conflict {
 export class Contention {
   /** The transactions in progress whose last conflict was on this key. */
   calls = 0;
-  #turnsMs = 0;
+  /** The total duration of the finished turns. */
+  #totalTurnMs = 0;
   #commits = 0;
   #commitMsMin = Infinity;
   #commitMsMax = 0;
@@ -30,7 +31,7 @@ export class Contention {
   #resumeAt: number | undefined;
 
   recordTurn(durationMs: number): void {
-    this.#turnsMs += durationMs;
+    this.#totalTurnMs += durationMs;
   }
 
   recordConflict({ functionMs, commitMs }: Conflict, isInTurn: boolean): void {
@@ -49,10 +50,12 @@ export class Contention {
 
   /**
    * Returns how long a transaction that has `leftMs` until its deadline defers its turn. Against a writer that does not
-   * back off, a pause only loses attempts. So it requires a busy cluster, and a queue too slow to finish in time.
+   * back off, a pause only loses attempts. So the result is 0 unless the cluster is busy, and the client's waiting
+   * transactions cannot finish in time.
    */
   pauseMs(now: number, leftMs: number, random: Random): number {
-    const queueMs = ((this.calls - 1) * this.#turnsMs) / (this.#commits + 1);
+    const otherCalls = this.calls - 1;
+    const queueMs = (otherCalls * this.#totalTurnMs) / (this.#commits + 1);
     const isBusy = this.#commitMsMax - this.#commitMsMin > QUEUE_DELAY_MS;
     if (!this.#isLosing || !isBusy || queueMs <= leftMs) return 0;
     const halfMs = Math.floor(Math.min(BACKOFF_CAP_MS, leftMs) / 2);

@@ -190,7 +190,8 @@ export async function transact<Result>(
       timer?.cancel();
       transaction.end();
       // The waiting transactions probably leave the key alone too, as when the last seat is sold.
-      const isInTime = (left().timeout ?? Infinity) > 1;
+      const { timeout } = left();
+      const isInTime = timeout === undefined || timeout > 1;
       if (turn !== undefined && isInTime && !transaction.writes(turn.key)) turns.releaseWaiting();
     });
   };
@@ -207,7 +208,8 @@ export async function transact<Result>(
           return result;
         }
         const key = transaction.conflict;
-        conflict = key && { key, functionMs: returnedAt - startedAt, commitMs: clock.now() - returnedAt };
+        if (key !== undefined)
+          conflict = { key, functionMs: returnedAt - startedAt, commitMs: clock.now() - returnedAt };
       } catch (error) {
         if (!transaction.isCompacted) throw error;
       }

@@ -27,20 +27,20 @@ const keysByClient = new WeakMap<object, Map<string, ContendedKey>>();
 
 export class Turns {
   readonly #deps: RecipeDeps;
-  readonly #left: TimeLeft;
+  readonly #timeLeft: TimeLeft;
   readonly #sharesBackoff: boolean;
   #contended: ContendedKey | undefined;
-  #current: Turn | undefined;
+  #turn: Turn | undefined;
 
-  constructor(deps: RecipeDeps, left: TimeLeft, sharesBackoff: boolean) {
+  constructor(deps: RecipeDeps, timeLeft: TimeLeft, sharesBackoff: boolean) {
     this.#deps = deps;
-    this.#left = left;
+    this.#timeLeft = timeLeft;
     this.#sharesBackoff = sharesBackoff;
   }
 
   /** The turn in which the next attempt runs, if it needs one. */
   get current(): Turn | undefined {
-    return this.#current;
+    return this.#turn;
   }
 
   /** Lets the transactions that wait for the same key run concurrently. */
@@ -55,24 +55,25 @@ export class Turns {
   /** Waits until the next attempt may start. Throws DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING. */
   async awaitRetry(attempts: number, conflict: Conflict | undefined): Promise<void> {
     const { clock } = this.#deps;
-    const turn = this.#current;
+    const turn = this.#turn;
     const isInTurn = turn !== undefined && conflict?.key.equals(turn.key) === true;
     if (isInTurn) this.#contended?.contention.recordConflict(conflict, true);
     const timer = turn && clock.setTimer(turn.pass, Math.max(0, turn.retriesUntil - clock.now()));
-    await pauseAfterConflict(this.#deps, attempts, this.#left()).finally(() => timer?.cancel());
+    await pauseAfterConflict(this.#deps, attempts, this.#timeLeft()).finally(() => timer?.cancel());
     if (turn !== undefined && clock.now() < turn.retriesUntil) return;
     this.leave();
     if (conflict === undefined) return;
     const contended = this.#join(conflict.key);
     if (!isInTurn) contended.contention.recordConflict(conflict, false);
-    this.#current = await this.#awaitTurn(contended);
+    this.#turn = await this.#awaitTurn(contended);
   }
 
   /** Passes the turn on, and forgets the key if no other transaction contends for it. */
   leave(): void {
     const contended = this.#contended;
-    this.#current?.pass();
-    this.#current = this.#contended = undefined;
+    this.#turn?.pass();
+    this.#turn = undefined;
+    this.#contended = undefined;
     if (contended === undefined) return;
     contended.waiting.delete(this);
     contended.contention.calls -= 1;
@@ -83,7 +84,8 @@ export class Turns {
     const keys = keysByClient.get(this.#deps.kv) ?? new Map<string, ContendedKey>();
     const id = key.toString('latin1');
     const contended = keys.get(id) ?? { key, contention: new Contention(), waiting: new Set() };
-    keysByClient.set(this.#deps.kv, keys.set(id, contended));
+    keys.set(id, contended);
+    keysByClient.set(this.#deps.kv, keys);
     contended.contention.calls += 1;
     contended.waiting.add(this);
     this.#contended = contended;
@@ -97,14 +99,18 @@ export class Turns {
     for (;;) {
       const { promise: passed, resolve: pass } = createDeferred<void>();
       await new Promise<void>((start, reject) => {
-        kv.inTurn(key, () => (start(), passed), this.#left()).catch(reject);
+        const holdTurn = (): Promise<void> => {
+          start();
+          return passed;
+        };
+        kv.inTurn(key, holdTurn, this.#timeLeft()).catch(reject);
       });
       if (!waiting.has(this)) {
         pass();
         return undefined;
       }
       const now = clock.now();
-      const { timeout = Infinity, signal } = this.#left();
+      const { timeout = Infinity, signal } = this.#timeLeft();
       const pauseMs = mayPause ? contention.pauseMs(now, timeout, random) : 0;
       if (pauseMs === 0) {
         waiting.delete(this);

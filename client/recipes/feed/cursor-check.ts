@@ -11,14 +11,14 @@ interface CursorWrite {
 
 export class CursorCheck {
   readonly #key: string;
-  #last: CursorWrite | undefined;
+  #lastWrite: CursorWrite | undefined;
 
   constructor(key: string) {
     this.#key = key;
   }
 
   wrote(write: CursorWrite): void {
-    this.#last = write;
+    this.#lastWrite = write;
   }
 
   /**
@@ -26,11 +26,11 @@ export class CursorCheck {
    * another consumer may already have continued at the restored cursor.
    */
   async resetIfLost(worker: Worker): Promise<boolean> {
-    const last = this.#last;
+    const last = this.#lastWrite;
     if (last === undefined || !(await this.#isLost(worker, last))) return false;
     worker.warn('a snapshot follows, because the cluster was rolled back');
     await worker.send((options) => worker.deps.kv.delete(this.#key, options));
-    this.#last = undefined;
+    this.#lastWrite = undefined;
     return true;
   }
 
@@ -46,6 +46,7 @@ export class CursorCheck {
       if (isQuorateError(error, 'COMPACTED')) return false;
       throw error;
     }
-    return found?.modRevision !== modRevision || found.text() !== text;
+    if (found === null) return true;
+    return found.modRevision !== modRevision || found.text() !== text;
   }
 }

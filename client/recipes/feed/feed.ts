@@ -102,7 +102,7 @@ interface FeedSpec extends FeedOptions {
   readonly name: string;
   /** The name of the feed in a sink. It includes the client's namespace. */
   readonly sinkName: string;
-  readonly check: CursorCheck;
+  readonly cursorCheck: CursorCheck;
 }
 
 interface ConsumerSpec extends FeedSpec {
@@ -144,7 +144,7 @@ export class Feed {
     checkOptions(deps, 'client.feed', options, { prefix: true }, rejectAll);
     if (typeof options?.prefix !== 'string') throw invalid('the prefix of a feed must be a string', options?.prefix);
     this.#deps = deps;
-    this.#feed = { ...names, prefix: options.prefix, check: new CursorCheck(cursorKey(names.name)) };
+    this.#feed = { ...names, prefix: options.prefix, cursorCheck: new CursorCheck(cursorKey(names.name)) };
     this.#lock = lock;
   }
 
@@ -175,7 +175,7 @@ export class Feed {
     const restarts = { count: 0 };
     await runWorker(this.#deps, spec, async (worker) => {
       await outlastStalledCallbacks(this.#deps, label, () => ({ signal: worker.signal }));
-      await feed.check.resetIfLost(worker);
+      await feed.cursorCheck.resetIfLost(worker);
       // The revocation of the lease releases the lock.
       const grant = await worker.outlastAlarms(() =>
         this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#deps.instance }),
@@ -243,7 +243,7 @@ class FeedConsumer {
       } catch (error) {
         if (!(error instanceof Interruption) || signal.aborted) throw error;
         this.#worker.warn('the consumer resumes at its cursor after an outage or a lost lock', error.cause);
-        await this.#feed.check.resetIfLost(this.#worker);
+        await this.#feed.cursorCheck.resetIfLost(this.#worker);
       }
     }
   }
@@ -274,8 +274,9 @@ class FeedConsumer {
       );
     }
     const cursor = await this.#resumePoint(stored);
-    const isForeign = stored.cluster !== undefined && stored.cluster !== this.#clusterId?.toString(16);
-    if (isForeign || kv.modRevision <= history.replacedAt) {
+    const isFromOtherCluster = stored.cluster !== undefined && stored.cluster !== this.#clusterId?.toString(16);
+    const isFromReplacedHistory = kv.modRevision <= history.replacedAt;
+    if (isFromOtherCluster || isFromReplacedHistory) {
       this.#worker.warn('a snapshot follows, because the cursor is from before a recovery of the cluster');
       await this.#discardCursor();
       return 0;
@@ -328,7 +329,7 @@ class FeedConsumer {
   }
 
   async #assertNoRollback(): Promise<void> {
-    if (await this.#feed.check.resetIfLost(this.#worker)) throw lost('the feed was reset');
+    if (await this.#feed.cursorCheck.resetIfLost(this.#worker)) throw lost('the feed was reset');
   }
 
   async #deliverEvents(batch: Extract<WatchBatch, { kind: 'events' }>): Promise<void> {
@@ -392,7 +393,10 @@ class FeedConsumer {
       return given && this.#callWatched(async () => destination(given));
     }, traced);
     if (accepted === undefined && grant.state !== 'lost') this.#onReturned();
-    if (cursor > 0) this.#restarts.count = this.#interruptions = 0;
+    if (cursor > 0) {
+      this.#restarts.count = 0;
+      this.#interruptions = 0;
+    }
     isOver = true;
     if (accepted === undefined) await this.#record(batch, []);
     else if (isSink) {
@@ -408,8 +412,9 @@ class FeedConsumer {
   async #run<Result>(callback: () => Result, traced?: () => Traced): Promise<Awaited<Result>> {
     const { deps, signal } = this.#worker;
     const mayStart = (): boolean => {
-      if (!signal.aborted) assertNotLost(this.#grant);
-      return !signal.aborted;
+      if (signal.aborted) return false;
+      assertNotLost(this.#grant);
+      return true;
     };
     const end = await runWork(deps, { ...this.#work, traced }, mayStart, callback);
     if (end.fate === 'unstarted') throw signal.reason;
@@ -461,7 +466,10 @@ class FeedConsumer {
     // LEASE_AT_RISK may be about this lock, if a renewal has followed it.
     if (isQuorateError(error, 'LEASE_AT_RISK')) throw error;
     const isRestart = typeof this.#destination !== 'function' && isQuorateError(error, 'GRANT_LOST');
-    if (isRestart && ++this.#restarts.count <= SINK_RESTARTS_MAX) throw error;
+    if (isRestart) {
+      this.#restarts.count += 1;
+      if (this.#restarts.count <= SINK_RESTARTS_MAX) throw error;
+    }
     throw new FunctionFailure('the function or sink of a feed has failed', { cause: error });
   }
 
@@ -518,7 +526,7 @@ class FeedConsumer {
       throw reset;
     }
     this.#storedAt = stored?.modRevision ?? result.revision;
-    this.#feed.check.wrote({ text, modRevision: this.#storedAt, clusterId: this.#clusterId });
+    this.#feed.cursorCheck.wrote({ text, modRevision: this.#storedAt, clusterId: this.#clusterId });
   }
 
   /** Commits a transaction that requires the lock, and restarts the consumer if the lock is lost. */

@@ -163,9 +163,8 @@ export function tryGrant(
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   if (options.metadata !== undefined) checkBytesOfAnyRealm('metadata', options.metadata);
   const keys = keysToRead(options.read);
-  const refusal =
-    (spec.admitted === undefined ? deps.admission.refusal(options) : undefined) ??
-    (mayWait ? surplusRefusal(deps, spec, options) : undefined);
+  let refusal = spec.admitted === undefined ? deps.admission.refusal(options) : undefined;
+  if (refusal === undefined && mayWait) refusal = surplusRefusal(deps, spec, options);
   if (refusal !== undefined) {
     // A dropped call rejects only at its deadline, and must not hold up later requests for the lock until then.
     spec.turn?.pass();
@@ -260,7 +259,8 @@ function attemptWithPool(deps: GrantDeps, call: AcquireCall, terms: LeaseTerms):
   };
   // A steal cannot be withdrawn, and `releaseOnDisconnect` covers a lock only once its lease is bound to a connection.
   // A lease request with `outageGrace` may have to be repeated without it.
-  const sendEarly = spec.steal === true || (terms.reconnectMs ?? terms.outageGraceMs) !== undefined ? undefined : send;
+  const needsLeaseFirst = spec.steal === true || terms.reconnectMs !== undefined || terms.outageGraceMs !== undefined;
+  const sendEarly = needsLeaseFirst ? undefined : send;
   const options = { terms, lockDelay, nameCount: spec.names.length, timeout, signal, sendEarly };
   return underSharedLease(deps, options, (use) => {
     const sent = early?.isWithdrawn === false ? early : undefined;
@@ -358,7 +358,8 @@ async function confirm(
 ): Promise<void> {
   const held = { attempt: attempt.id, name: attempt.spec.names[0] as Buffer, change, token };
   const left = (): number => Math.max(1, attempt.deadlineAt - deps.clock.now());
-  for (let checked = lapses; lease.hasLapsedSince(checked); ) {
+  let checked = lapses;
+  while (lease.hasLapsedSince(checked)) {
     await whenHeld(lease, { signal: attempt.signal, timeout: left() });
     checked = lease.lapses;
     const isHeld = await underLease(lease, attempt.signal, (signal) =>

@@ -504,13 +504,14 @@ export class Grant implements AsyncDisposable {
     const { state } = this;
     if (!this.#isHeld) return this.#fate === 'released' || this.#fate === 'unproven';
     this.#isProved = this.#lease.proveAlive();
+    const isHandover = to !== '';
     // A handover can fail, and then the holder continues.
-    if (to === '') this.#setDelay(0);
+    if (!isHandover) this.#setDelay(0);
     const isUndoubted = state === 'held' && this.#staleClaim === undefined;
-    const mayCache = to === '' && isUndoubted && transition(this.#fate, 'cache') !== undefined && this.#hasProof;
-    const isTakenOver =
-      mayCache && (keep?.(this.#args) === true || this.#background?.tryStart(this.label, attempt, use));
-    this.#on(isTakenOver === true ? 'cache' : 'release');
+    const mayCache = !isHandover && isUndoubted && transition(this.#fate, 'cache') !== undefined && this.#hasProof;
+    const isCached = mayCache && keep?.(this.#args) === true;
+    const isInBackground = mayCache && !isCached && this.#background?.tryStart(this.label, attempt, use) === true;
+    this.#on(isCached || isInBackground ? 'cache' : 'release');
     if (!this.#isPending) return true;
     this.#reportOver();
     try {
@@ -536,7 +537,8 @@ export class Grant implements AsyncDisposable {
     const isLost = fate === 'lost' || fate === 'evicted';
     if (isLost || fate === 'committingExpired' || cleanup === 'afterDelay')
       this.#loss ??= new QuorateError('GRANT_LOST', { detail: fate === 'evicted' ? REMOVED : detail });
-    if (fate === 'evicted' || (event === 'leaseEnded' && !this.#lease.wasEndedByClient)) this.#asLoss(this.#loss);
+    const isLeaseLost = event === 'leaseEnded' && !this.#lease.wasEndedByClient;
+    if (fate === 'evicted' || isLeaseLost) this.#asLoss(this.#loss);
     if (cleanup !== undefined) {
       if (isLost) tracer?.lost(this.#loss);
       else tracer?.released();

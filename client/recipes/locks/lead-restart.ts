@@ -26,10 +26,13 @@ export function restartPolicy(
   const backoff = new RestartBackoff();
   return async ({ error, ledMs, overrun }) => {
     const isStopped = signal?.aborted === true || tasks.stopSignal.aborted;
-    if (restart !== true || isStopped || (ledMs === undefined && !isAlarm(error))) throw error;
-    backoff.ranFor(ledMs ?? 0);
-    const [ms, source] = [backoff.nextMs(), `the leader of ${JSON.stringify(String(name))}`];
-    if (ledMs !== undefined) reportCaught(logger, source, error);
+    if (restart !== true || isStopped) throw error;
+    const hasLed = ledMs !== undefined;
+    if (!hasLed && !isAlarm(error)) throw error;
+    if (hasLed) backoff.ranFor(ledMs);
+    const ms = backoff.nextMs();
+    const source = `the leader of ${JSON.stringify(String(name))}`;
+    if (hasLed) reportCaught(logger, source, error);
     const when = overrun === undefined ? `after a backoff of ${ms} ms` : 'only after its callback has ended';
     logger.error(`${source} failed, and campaigns again ${when}: ${messageOf(error)}`, error);
     // After a stop, the next campaign rejects with the usual error.

@@ -26,9 +26,10 @@ export class LeftoverWork {
   async run<Result>(callback: () => Promise<Result> | Result): Promise<Result> {
     let hasAwaited = false;
     afterReturn(() => (hasAwaited = true));
-    const [listeners, timers] = [this.#countListeners(), countTimers()];
+    const listenersBefore = this.#countListeners();
+    const timersBefore = countTimers();
     const pending = callback();
-    const hasAddedBoth = this.#countListeners() > listeners && countTimers() > timers;
+    const hasAddedBoth = this.#countListeners() > listenersBefore && countTimers() > timersBefore;
     const result = await pending;
     this.#hasLeftTimer = hasAddedBoth && !hasAwaited;
     this.#hasResigned = this.#grant.state === 'released';

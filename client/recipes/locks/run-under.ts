@@ -144,12 +144,9 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 /** Checks the arguments that only `run` has, and returns the other options. */
 function toAcquireOptions(deps: RunDeps, { body, options }: RunCall<unknown>): AcquireOptions {
   checkFunction('the callback of a lock', body);
-  if (
-    options.stopTimeout === undefined &&
-    options.progressTimeout === undefined &&
-    options.waitForRelease === undefined
-  )
-    return options;
+  const hasRunOptions =
+    options.stopTimeout !== undefined || options.progressTimeout !== undefined || options.waitForRelease !== undefined;
+  if (!hasRunOptions) return options;
   const { stopTimeout, progressTimeout, waitForRelease, ...others } = options;
   warnUnlessBoolean(deps, 'waitForRelease', waitForRelease);
   checkStopTimeout(stopTimeout);

@@ -75,13 +75,14 @@ export function reportOverrun(deps: StopDeps, grant: Grant, call?: Abandonable):
   grant.whenLost(() => {
     // After its own transaction has failed, the callback may continue without the lock.
     // So may a callback that has awaited `close`, which is no longer a running task.
-    const hasLimit = grant.state === 'lost' && ms < Infinity && (call === undefined || tasks.has(call.task));
+    const isRunning = call === undefined || tasks.has(call.task);
+    const hasLimit = grant.state === 'lost' && ms < Infinity && isRunning;
     const mayAwaitClose = call !== undefined && tasks.closeCalls.hasCaller(call.task);
     if (hasLimit) timer = clock.setTimer(overrun, ms, { unref: !mayAwaitClose });
     // The Web Locks API rejects at once, because a lock is usually stolen from a callback that hangs. After `close`, the
     // process may exit before an unreferenced timer fires.
-    if (grant.wasRemoved || (hasLimit && !mayAwaitClose && tasks.stopSignal.aborted))
-      call?.abandon(grant.signal.reason as Error);
+    const mayExitFirst = hasLimit && !mayAwaitClose && tasks.stopSignal.aborted;
+    if (grant.wasRemoved || mayExitFirst) call?.abandon(grant.signal.reason as Error);
   });
   return () => {
     grant.whenLost(undefined);

@@ -61,9 +61,9 @@ export class Departures {
   /** Returns whether `copy` has free partitions, and only stopped workers have owned them. */
   endsReservation(copy: RangeMirror): boolean {
     const isBehind = [...copy.keys.values()].some(({ modRevision }) => modRevision > this.#revision);
-    const leases = [...this.#formerOwners].flatMap(([key, { first, last }]) =>
-      copy.keys.has(key) ? [] : [first, last],
-    );
+    const freePartitions = [...this.#formerOwners].filter(([key]) => !copy.keys.has(key));
+    // A partition without a known owner adds undefined, which is never among the departed leases.
+    const leases = freePartitions.flatMap(([, { first, last }]) => [first, last]);
     return !isBehind && leases.length > 0 && leases.every((lease) => this.#departed.has(lease));
   }
 

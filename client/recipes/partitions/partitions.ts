@@ -159,7 +159,7 @@ class PartitionWorker {
     const { name, stopTimeout } = this.#settings;
     this.#history.recoverAfter(worker, this.#prefix);
     const { lostLeases } = this.#history;
-    const record = this.#record({ returning: lostLeases.length > 0 || undefined });
+    const record = this.#encodeRecord({ returning: lostLeases.length > 0 ? true : undefined });
     // One transaction replaces the worker's key, so that the shares of the other workers do not change.
     const deletes = lostLeases.map((id) => del(this.#workerKeyOf(id)));
     await worker.commit(deps.txn().then(put(this.#workerKey, record, { lease }), ...deletes));
@@ -225,7 +225,7 @@ class PartitionWorker {
         prefix: this.#prefix,
         ownerKeys: this.#keys,
         // A restored cluster can be behind the revision that the worker saw last.
-        after: Math.min(this.#history.revision, copy.revision),
+        after: Math.min(this.#history.revision ?? copy.revision, copy.revision),
         onChange: () => copy.changes.notify(),
       });
       if (!this.#departures.endsReservation(copy)) return reservedMs;
@@ -243,18 +243,19 @@ class PartitionWorker {
     const { lease, deps } = this.#worker;
     const { count, rebalanceDelay } = this.#settings;
     const stalled = [...workers.keys()].filter((id) => workers.get(id)?.stalled === true);
-    const ids = [...workers.keys()].filter((id) => !stalled.includes(id));
-    if (stalled.includes(lease.id)) return this.#yield(copy, workers.size, owners, ids.length > 0);
+    const healthy = [...workers.keys()].filter((id) => !stalled.includes(id));
+    if (stalled.includes(lease.id)) return this.#yield(copy, workers.size, owners, healthy.length > 0);
     this.#freeSince = undefined;
     const owned = [...this.#owned.values()];
-    const { share, claims } = planFor(lease.id, ids, owners, count, undefined, stalled);
+    const { share, claims } = planFor(lease.id, healthy, owners, count, undefined, stalled);
     if (owned.length === share) {
       this.#isSettled = true;
-      return (this.#unbalancedAt = undefined);
+      this.#unbalancedAt = undefined;
+      return undefined;
     }
     this.#unbalancedAt ??= deps.clock.now();
     if (rebalanceDelay > 0) {
-      const early = planFor(lease.id, ids, owners, count, earlyLimits(workers, count), stalled);
+      const early = planFor(lease.id, healthy, owners, count, earlyLimits(workers, count), stalled);
       if (early.claims.length > 0) return this.#claim(copy, early.claims.slice(0, BATCH_OPS));
     }
     const waitMs = this.#unbalancedAt + rebalanceDelay - deps.clock.now();
@@ -272,11 +273,12 @@ class PartitionWorker {
     const now = this.#worker.deps.clock.now();
     const indexes = this.#call.stalls.runnable(freePartitions(owners, count));
     this.#unbalancedAt = undefined;
-    this.#freeSince = indexes.length === 0 ? undefined : (this.#freeSince ?? now);
-    if (this.#freeSince === undefined) {
+    if (indexes.length === 0) {
+      this.#freeSince = undefined;
       if (hasHealthy) this.#handOverSurplus(copy, Math.ceil(count / workerCount));
       return STALL_CHECK_MS;
     }
+    this.#freeSince ??= now;
     const mayClaim = !hasHealthy || now - this.#freeSince >= YIELD_MS + rebalanceDelay;
     return mayClaim ? this.#claim(copy, indexes.slice(0, BATCH_OPS)) : STALL_CHECK_MS;
   }
@@ -369,13 +371,13 @@ class PartitionWorker {
   /** Also removes `returning` from the worker's record, and updates `stalled`. */
   async #storeExpected(copy: FollowedRange, expected: number | undefined): Promise<undefined> {
     const { lease, deps } = this.#worker;
-    const write = put(this.#workerKey, this.#record({ expected }), { lease });
+    const write = put(this.#workerKey, this.#encodeRecord({ expected }), { lease });
     const result = await this.#worker.commit(deps.txn().if(cmp(this.#workerKey).exists()).then(write));
     if (result.ok) copy.expectWrite(result.revision);
   }
 
-  #record(fields: Pick<WorkerRecord, 'expected' | 'returning'>): string {
-    const stalled = this.#call.stalls.isStalled || undefined;
+  #encodeRecord(fields: Pick<WorkerRecord, 'expected' | 'returning'>): string {
+    const stalled = this.#call.stalls.isStalled ? true : undefined;
     return encodeWorker({ name: this.#worker.deps.instance, count: this.#settings.count, stalled, ...fields });
   }
 

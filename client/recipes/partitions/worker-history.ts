@@ -20,8 +20,8 @@ export class WorkerHistory {
   indexes: readonly number[] = [];
   /** The number of workers that ran then, or 0 before the worker has joined. */
   workerCount = 0;
-  /** The revision of that state, or Infinity before the worker has joined. */
-  revision = Infinity;
+  /** The revision at which the worker owned `indexes`. Undefined before the worker has joined. */
+  revision: number | undefined;
   /** See `WorkerRecord.expected`. */
   expected: number | undefined;
   #lostLeases: readonly Lease[] = [];

@@ -17,29 +17,33 @@ const PROBATION_MS_MAX = 1_800_000;
 
 export class WorkerStalls {
   readonly #deps: RunnerDeps;
-  /** Describes the partition set. */
-  readonly #set: string;
+  /** Describes the partition set, and identifies it among the abandoned callbacks. */
+  readonly #label: string;
   #probationMs = PROBATION_MS_MIN;
-  #probationEndsAt = -Infinity;
+  /** Undefined before the first stall. */
+  #probationEndsAt: number | undefined;
 
-  constructor(deps: RunnerDeps, set: string) {
+  constructor(deps: RunnerDeps, label: string) {
     this.#deps = deps;
-    this.#set = set;
+    this.#label = label;
   }
 
   get isStalled(): boolean {
     const { clock, tasks } = this.#deps;
-    return clock.now() < this.#probationEndsAt || tasks.abandoned.blocking(this.#set).length > 0;
+    const isOnProbation = this.#probationEndsAt !== undefined && clock.now() < this.#probationEndsAt;
+    return isOnProbation || tasks.abandoned.blocking(this.#label).length > 0;
   }
 
   /** Records that the callback of `partition` has stalled. Call `onEnded` when the callback has ended. */
   onStall(partition: { readonly index: number }, work: string): void {
     const { clock, tasks } = this.#deps;
-    const healthyMs = clock.now() - this.#probationEndsAt;
-    if (healthyMs > PROBATION_MS_MAX) this.#probationMs = PROBATION_MS_MIN;
-    else if (healthyMs > 0) this.#probationMs = Math.min(2 * this.#probationMs, PROBATION_MS_MAX);
+    if (this.#probationEndsAt !== undefined) {
+      const healthyMs = clock.now() - this.#probationEndsAt;
+      if (healthyMs > PROBATION_MS_MAX) this.#probationMs = PROBATION_MS_MIN;
+      else if (healthyMs > 0) this.#probationMs = Math.min(2 * this.#probationMs, PROBATION_MS_MAX);
+    }
     this.#probationEndsAt = clock.now() + this.#probationMs;
-    tasks.abandoned.add(this.#deps, partition, { work, blocks: this.#set, index: partition.index });
+    tasks.abandoned.add(this.#deps, partition, { work, blocks: this.#label, index: partition.index });
   }
 
   onEnded(partition: object): void {
@@ -48,7 +52,7 @@ export class WorkerStalls {
 
   /** Returns `indexes` without the partitions whose stalled callback still runs in this client. */
   runnable(indexes: readonly number[]): readonly number[] {
-    const running = new Set(this.#deps.tasks.abandoned.blocking(this.#set).map(({ index }) => index));
+    const running = new Set(this.#deps.tasks.abandoned.blocking(this.#label).map(({ index }) => index));
     return indexes.filter((index) => !running.has(index));
   }
 }

@@ -75,7 +75,8 @@ export class InstanceMirror extends Mirror<Stored> {
   }
 
   instances(): readonly (InstanceRecord & { readonly id: string })[] {
-    return [...this, ...(this.#isReplaced ? [] : this.#retained)].map(([id, { record }]) => ({ id, ...record }));
+    const listed = this.#isReplaced ? [...this] : [...this, ...this.#retained];
+    return listed.map(([id, { record }]) => ({ id, ...record }));
   }
 
   protected override take(batch: WatchBatch): Promise<void> {
@@ -90,7 +91,7 @@ export class InstanceMirror extends Mirror<Stored> {
   }
 
   protected override publish(at: Revision, changes: readonly MirrorChange<Stored>[]): void {
-    const { size } = this.#retained;
+    const retainedBefore = this.#retained.size;
     for (const id of this.#active) this.#forget(id);
     for (const { kind, key } of changes) {
       const before = this.#survivors.get(key);
@@ -98,14 +99,18 @@ export class InstanceMirror extends Mirror<Stored> {
       if (kind === 'delete' && before !== undefined) this.#expired.set(key, before);
     }
     if (this.#expired.size > 0) this.#retainExpired();
-    if (changes.length > 0 || this.#retained.size !== size) this.#updateList();
+    if (changes.length > 0 || this.#retained.size !== retainedBefore) this.#updateList();
     super.publish(at, changes);
   }
 
   #updateList(): void {
-    const { size } = this.#retained;
-    this.#isReplaced = size > 0 && this.#ready().filter(([id]) => !this.#formerIds.has(id)).length >= size;
+    const retainedCount = this.#retained.size;
+    this.#isReplaced = retainedCount > 0 && this.#countNewInstances() >= retainedCount;
     this.#onListChange();
+  }
+
+  #countNewInstances(): number {
+    return this.#ready().filter(([id]) => !this.#formerIds.has(id)).length;
   }
 
   #ready(): readonly (readonly [string, Stored])[] {
@@ -140,12 +145,12 @@ export class InstanceMirror extends Mirror<Stored> {
     this.#timer = this.#clock.setTimer(() => this.#check(), STALE_CHECK_MS);
     if (this.stale) return this.#extendDisconnect();
     this.#disconnect.isOver = true;
-    const { size } = this.#retained;
+    const retainedBefore = this.#retained.size;
     for (const [id, retained] of this.#retained) {
       retained.leftMs -= STALE_CHECK_MS;
       if (retained.leftMs <= 0) this.#retained.delete(id);
     }
-    if (this.#retained.size !== size) this.#updateList();
+    if (this.#retained.size !== retainedBefore) this.#updateList();
   }
 
   #extendDisconnect(): void {

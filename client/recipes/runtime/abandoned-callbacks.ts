@@ -27,7 +27,7 @@ export interface Abandoned {
 export class AbandonedCallbacks {
   /** The key is the lock or partition that the callback has lost. */
   readonly #byOwner = new Map<object, Abandoned>();
-  #removed: Deferred<void> | undefined;
+  #nextRemoval: Deferred<void> | undefined;
   #logTimer: Timer | undefined;
   #isClosed = false;
 
@@ -45,8 +45,8 @@ export class AbandonedCallbacks {
   remove(owner: object): void {
     if (this.#byOwner.size === 0 || !this.#byOwner.delete(owner)) return;
     if (this.#byOwner.size === 0) this.#stopLogging();
-    this.#removed?.resolve();
-    this.#removed = undefined;
+    this.#nextRemoval?.resolve();
+    this.#nextRemoval = undefined;
   }
 
   /** Returns the stalled callbacks that keep this client out of `work`. */
@@ -56,7 +56,8 @@ export class AbandonedCallbacks {
 
   /** Resolves when any callback has ended. */
   nextRemoval(): Promise<void> {
-    return (this.#removed ??= createDeferred()).promise;
+    this.#nextRemoval ??= createDeferred();
+    return this.#nextRemoval.promise;
   }
 
   close(): void {

@@ -22,9 +22,13 @@ export interface CloseCall<Task> {
 
 export class CloseCalls<Task extends object> {
   readonly #pending = new Set<CloseCall<Task>>();
-  readonly #handling = new WeakSet<Task>();
+  /** The tasks whose call of `close` has a handler, or has had one. */
+  readonly #withHandler = new WeakSet<Task>();
+  /** The tasks whose callback has returned during `close`. */
   readonly #returned = new WeakSet<Task>();
+  /** The tasks whose work is not recorded as done, even if their callback returns. */
   readonly #unfinished = new WeakSet<Task>();
+  /** The tasks that a timeout has ended while their callback was running. */
   readonly #expired = new WeakSet<Task>();
 
   /** Returns a function that removes the call again. */
@@ -39,12 +43,12 @@ export class CloseCalls<Task extends object> {
 
   markHandled(call: CloseCall<Task>): void {
     call.isHandled = true;
-    for (const task of call.callers) this.#handling.add(task);
+    for (const task of call.callers) this.#withHandler.add(task);
   }
 
   /** Whether code that `task` has started waits or has waited for `close`. */
   hasHandler(task: Task): boolean {
-    return this.#handling.has(task);
+    return this.#withHandler.has(task);
   }
 
   /** Marks the calls of `task`, by default of all tasks, as overdue. Returns the callers that may now return. */
@@ -58,11 +62,14 @@ export class CloseCalls<Task extends object> {
 
   /** Calls `onTimeout` at once, or with the returned timer if `task` may be waiting for `close`. */
   expire(clock: Clock, task: Task | undefined, onTimeout: () => void): Timer | undefined {
-    const expire = (): undefined => {
+    const expire = (): void => {
       if (task !== undefined) this.#expired.add(task);
       onTimeout();
     };
-    return task !== undefined && this.unblock(task).length > 0 ? clock.setTimer(expire, RETURN_MS) : expire();
+    const unblocked = task === undefined ? [] : this.unblock(task);
+    if (unblocked.length > 0) return clock.setTimer(expire, RETURN_MS);
+    expire();
+    return undefined;
   }
 
   /** Whether a timeout has ended `task` while its callback was running. */

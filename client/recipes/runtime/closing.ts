@@ -98,9 +98,11 @@ export class Closing {
     const work = tasks.enclosing().filter(isRecorded);
     this.#pendingLoops += 1;
     try {
-      for (await this.#nextTick(); isInWork(); await this.#nextCheck()) {
+      await this.#nextTick();
+      while (isInWork()) {
         const isAbandoned = this.#state === 'closed' && !tasks.enclosing().some(isRecordable);
         if (isAbandoned || tasks.awaiting().some(isRecorded)) throw stopReason('the client is closing');
+        await this.#nextCheck();
       }
       if (!isLeft() && work.some(hasExpired)) throw stopReason('the client is closing');
     } finally {
@@ -138,8 +140,8 @@ export class Closing {
     return tracePerHandler(result, () => {
       const current = tasks.callers();
       // A callback that awaits the stored promise of another callback makes a call of its own.
-      const isForeign = current.length > 0 && callers.some((task) => isRecorded(task) && !current.includes(task));
-      return isForeign ? this.#callInCallback(false) : wait();
+      const isOtherCallback = current.length > 0 && callers.some((task) => isRecorded(task) && !current.includes(task));
+      return isOtherCallback ? this.#callInCallback(false) : wait();
     });
   }
 
@@ -153,8 +155,8 @@ export class Closing {
         // The process may exit next.
         const flushed = tasks.waitForOthers(tasks.callers()).then(() => caller.writes.settled());
         await Promise.race([this.#closed.promise, this.#overtime.promise, flushed]);
-        if (call.isHandled && call.awaiting.length === 0)
-          tasks.closeCalls.requireReturn(clock, awaiting.filter(isRecorded));
+        const isAwaitProven = call.awaiting.length > 0;
+        if (call.isHandled && !isAwaitProven) tasks.closeCalls.requireReturn(clock, awaiting.filter(isRecorded));
         // The application's teardown may follow, and make the other callbacks return unfinished.
         if (call.isHandled) tasks.abandonBystanders();
         if (tasks.callers().length > 0) return;

@@ -12,16 +12,23 @@ import type { Cause } from '../../core/work-fate.js';
 export function carriedCauses(error: unknown, state: ClientState, lease: Lease, started: number): readonly Cause[] {
   const isConnected = state === 'connected';
   const chain = withCauses(error);
-  const wasTaken = chain.some((one) => isQuorateError(one) && one.timeoutReason === 'held');
-  const aroseInside = (one: unknown, kind: Origin['kind'], before = Infinity): boolean => {
+  const hasTimedOutBehindHolder = chain.some((one) => isQuorateError(one) && one.timeoutReason === 'held');
+  const aroseInside = (one: unknown, kind: Origin['kind']): boolean => {
     const origin = originOf(one);
-    return origin?.kind === kind && started < origin.serial && origin.serial < before;
+    return origin?.kind === kind && started < origin.serial;
+  };
+  const precedesRecovery = (one: unknown): boolean => {
+    const origin = originOf(one);
+    return origin !== undefined && lease.stalls.hasStalledSince(origin.serial);
   };
   // Overload and the outage of another client do not count.
   const isOutage = (one: unknown): boolean => {
-    if (!wasTaken && aroseInside(one, 'unavailable', lease.stalls.recoverySerial)) return true;
+    if (!hasTimedOutBehindHolder && aroseInside(one, 'unavailable') && precedesRecovery(one)) return true;
     if (isConnected && !lease.isInGrace) return false;
-    return isInGrace(one) || (isUnavailable(one) && (one.code !== 'DEADLINE_EXCEEDED' || !isConnected));
+    if (isInGrace(one)) return true;
+    if (!isUnavailable(one)) return false;
+    const isTimeoutWhileConnected = isConnected && one.code === 'DEADLINE_EXCEEDED';
+    return !isTimeoutWhileConnected;
   };
   // A connected client learns of a loss from the cluster. Its stale token may be permanent, as after a loss of data.
   const isLoss = (one: unknown): boolean =>

@@ -35,14 +35,16 @@ export class OwnCallbacks {
     }
   }
 
-  /**
-   * Whether new work must wait. A callback that a timeout or an operator has ended probably hangs, and does not count.
-   * Neither does one that has outlasted both the return of its work, which can take a TTL, and the time limit.
-   */
+  /** Whether new work must wait for an earlier callback of `work` that is still running. */
   hasEarlier(work: string): boolean {
-    const { lease, wait } = this.#byWork.get(work) ?? {};
-    if (lease?.wasLostInOutage !== true) return false;
-    return wait !== undefined || lease.givenUpForMs < lease.ttlMs + EARLIER_CALLBACK_MS_MAX;
+    const callback = this.#byWork.get(work);
+    if (callback === undefined) return false;
+    const { lease, wait } = callback;
+    // A callback that a timeout or an operator has ended probably hangs.
+    if (!lease.wasLostInOutage) return false;
+    if (wait !== undefined) return true;
+    // The work can take a TTL to return to this process. A callback that also outlasts the time limit probably hangs.
+    return !lease.hasBeenGivenUpFor(lease.ttlMs + EARLIER_CALLBACK_MS_MAX);
   }
 
   /** Waits until the earlier callback ends, `signal` aborts, or the first wait's time limit has passed. Returns the duration. */
@@ -52,12 +54,13 @@ export class OwnCallbacks {
     signal: AbortSignal | undefined,
   ): Promise<number> {
     const callback = this.#byWork.get(work);
-    if (callback?.lease.wasLostInOutage !== true) return 0;
+    if (callback === undefined || !callback.lease.wasLostInOutage) return 0;
     const startedAt = clock.now();
-    const { ended, until } = (callback.wait ??= {
+    callback.wait ??= {
       ended: createDeferred(),
       until: clock.now() + EARLIER_CALLBACK_MS_MAX,
-    });
+    };
+    const { ended, until } = callback.wait;
     await waitAtMost(clock, until - clock.now(), ended.promise, signal);
     const waitedMs = Math.min(clock.now() - startedAt, EARLIER_CALLBACK_MS_MAX);
     if (signal?.aborted === true || this.#byWork.get(work) !== callback) return waitedMs;

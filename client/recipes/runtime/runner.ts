@@ -49,7 +49,7 @@ export type WorkEnd<Result> = { readonly fate: 'done'; readonly result: Result }
 /**
  * Waits for an earlier callback of the work and for the end of the outage grace, and then runs `callback`. `mayStart` is
  * called in the same tick as `callback`, with the time that the earlier callback has cost.
- * Only its error rejects this call.
+ * This function rejects only if `mayStart` throws.
  */
 export async function runWork<Result>(
   deps: RunnerDeps,
@@ -68,7 +68,8 @@ export async function runWork<Result>(
     await outlastGrace(lease, owner.stopSignal);
     if (owner.stopSignal.aborted) return { fate: 'unstarted' };
   }
-  return mayStart(waitedMs) ? await runHeld(deps, work, callback) : { fate: 'unstarted' };
+  if (!mayStart(waitedMs)) return { fate: 'unstarted' };
+  return await runHeld(deps, work, callback);
 }
 
 /** Like `runWork`, for a caller that has done the waits and checks while it acquired its lock. Never rejects. */
@@ -94,7 +95,8 @@ export async function runHeld<Result>(
       return { fate: fateOf(kind, causes, work.excuses), error, causes };
     };
     // During the outage grace, the work may be lost without the client's knowledge.
-    if (lease.isInGrace && classify().fate === 'failed' && fateOf(kind, ['loss']) !== 'failed')
+    const wouldLossExcuse = fateOf(kind, ['loss']) !== 'failed';
+    if (lease.isInGrace && classify().fate === 'failed' && wouldLossExcuse)
       await outlastGrace(lease, work.owner.stopSignal);
     return classify();
   }

@@ -234,7 +234,7 @@ export class RunningTasks {
     this.abandoned.close();
   }
 
-  /** Marks the recorded work as unfinished that is still running, and does not wait for `close`. */
+  /** Marks the work of each running task with `isRecorded` as unfinished, unless that task waits for `close`. */
   abandonBystanders(): void {
     for (const task of this.#running)
       if (task.isRecorded === true && !this.closeCalls.hasHandler(task)) this.closeCalls.markUnfinished(task);
@@ -242,7 +242,8 @@ export class RunningTasks {
 
   /** Throws the reason of `stopSignal` if the given or current task has returned too late after a call of `close`. */
   checkReturn(given?: Task): void {
-    const task = this.stopSignal.aborted ? (given ?? enclosingTasks().at(-1)) : undefined;
+    if (!this.stopSignal.aborted) return;
+    const task = given ?? enclosingTasks().at(-1);
     if (task === undefined) return;
     if (this.closeCalls.isUnfinished(task)) throw this.stopSignal.reason;
     this.closeCalls.onReturn(task);

@@ -61,7 +61,9 @@ export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Wat
     const deadline = new Deadline(deps, lease, ms, () => {
       cancel();
       if (!isWatched()) return;
-      timers.push(deps.tasks.closeCalls.expire(deps.clock, task, onExpired));
+      // A callback that may be waiting for `client.close` first gets time to return.
+      const extension = deps.tasks.closeCalls.expire(deps.clock, task, onExpired);
+      timers.push(extension);
     });
     timers.push(deadline);
     return deadline;

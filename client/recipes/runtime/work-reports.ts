@@ -81,7 +81,8 @@ export class WorkReports {
       if (this.#unsentCount >= OUTCOMES_MAX || group.size >= OUTCOMES_PER_NAME_MAX) return;
       this.#unsentCount += 1;
     }
-    this.#unsent.set(groupId, group.set(id, wire));
+    group.set(id, wire);
+    this.#unsent.set(groupId, group);
     if (this.#isBusy) return;
     this.#isBusy = true;
     this.#deps.clock.defer(() => this.#send());

@@ -18,7 +18,7 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
     name: 'stopped leader restarts',
     hazard: 'The leader announces a new campaign, and hides that its callback still runs.',
     test: { file: LASTING_TEST, title: 'no restart after a stop' },
-    replacements: [{ file: 'client/recipes/locks/lead-restart.ts', find: 'true || isStopped ||', replace: 'true ||' }],
+    replacements: [{ file: 'client/recipes/locks/lead-restart.ts', find: 'true || isStopped)', replace: 'true)' }],
   },
   {
     name: 'time limit excuses only one outage',

@@ -294,8 +294,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/locks/grant.ts',
-        find: 'mayCache && (keep?.(this.#args) === true ||',
-        replace: '(mayCache && keep?.(this.#args) === true) || (',
+        find: 'const isInBackground = mayCache &&',
+        replace: 'const isInBackground =',
       },
     ],
   },
