@@ -209,7 +209,7 @@ function timeoutWarning(timeoutMs: number, count: number): string {
   return (
     `client.close has reached its timeout of ${timeoutMs} ms with ${count} unfinished ` +
     `${count === 1 ? 'callback' : 'callbacks'}, whose work may run again. Raise it with client.close({ timeout }), ` +
-    'which also limits every stopTimeout. If a callback itself waits for close, remove that await instead'
+    'which also limits every stopTimeout. If a callback itself awaits close, write void client.close() there instead'
   );
 }
 

@@ -1,6 +1,7 @@
 /** The effects of `client.close` on running work. `close-table.long.test.ts` has the cases with real processes. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, isLockLost, put, type QuorateError } from '../../../client/index.js';
+import { silentLogger } from '../../../client/lib/logger.js';
 import { aborted, never, startWithClients } from '../fixture.js';
 import { dataRows } from './contract/data-rows.js';
 import { lockRows } from './contract/lock-rows.js';
@@ -230,6 +231,31 @@ it.each([
   void other.feed('x', { prefix: 'p/' }).consume(onBatch);
   await cluster.advance(2_000);
   expect(count).toBe(deliveries);
+});
+
+describe('a job that calls client.close, and then awaits a timer', () => {
+  async function runJob(close: (client: Client) => Promise<void> | void) {
+    const { cluster, other, sleep } = await startWithClients();
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+    const client = await cluster.connect('consumer', { namespace: 'app/', logger });
+    const job = async (): Promise<void> => {
+      await close(client);
+      await sleep(100);
+    };
+    await Promise.all([ROWS.queue.run(client, job, {}), cluster.advance(8_000)]);
+    return { warnings, isDone: await IS_DONE.queue(other) };
+  }
+
+  it('gets a warning with the remedy, and is not recorded, if it awaits the call without a trace', async () => {
+    const { warnings, isDone } = await runJob((client) => untraced(client.close()));
+    expect(warnings).toContainEqual(expect.stringContaining('write void client.close() there instead'));
+    expect(isDone).toBe(false);
+  });
+
+  it('is recorded without a warning if it follows that remedy', async () => {
+    expect(await runJob((client) => void client.close())).toEqual({ warnings: [], isDone: true });
+  });
 });
 
 describe('a callback that awaits client.close', () => {

@@ -87,6 +87,23 @@ describe('the Fastify plugin', () => {
     expect((await client.kv.get('last'))?.text()).toBe('words');
   });
 
+  it.each([
+    ['returns a job to its queue', 'await', 1],
+    ['records a job as done', 'void', 0],
+  ])('%s if the job calls app.close() with %s', async (_, call, jobsLeft) => {
+    const app = await drive(create({ ...ownClient, namespace: 'app/' }));
+    const closed = createDeferred<void>();
+    await other.queue('q').add(1);
+    const consumer = app.quorate.queue('q').process(async () => {
+      const closing = app.close();
+      if (call === 'await') await closing;
+      void closing.then(() => closed.resolve());
+    });
+    await drive(Promise.all([consumer, closed.promise]));
+    const { ready, active } = await drive(other.queue('q').stats());
+    expect(ready + active).toBe(jobsLeft);
+  });
+
   it('reports readiness, and serves other routes during an outage', async () => {
     const app = (await create({ client, readiness: '/ready' })).get('/plain', () => 'ok');
     const probe = async (): Promise<unknown> => {
