@@ -71,7 +71,7 @@ export function isOwnTimeout({ options }: Service, error: unknown): boolean {
 
 /**
  * Contract, Stopping a callback: "and `lead` with `TERM_OVERRUN`"
- * Contract, Outcome of an error: "A lock's `run`, `once`, `lead` and `consume` reject with an error of the callback's own."
+ * Contract, Outcome of an error: "If the callback throws, a lock's `run`, `once`, `lead` and `consume` reject with that error."
  */
 export function isCallbackFailure(error: unknown): boolean {
   return error instanceof OwnError || codeOf(error) === 'TERM_OVERRUN';
@@ -88,7 +88,8 @@ export function mayLeaveElection({ recipe, options }: Service, error: unknown): 
 
 /**
  * Contract, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work."
- * Contract, Work during an outage: "Three losses are ordinary errors: that of an outer lock, that of a lock which a job acquired with `steal`, and a stall."
+ * Contract, Work during an outage: "A job also fails if it has lost a lock that it acquired with `steal`."
+ * Contract, Stalled callbacks: "A stall is a failure of the work, even if the callback returns afterward."
  */
 export function isFailureOfWork(call: Call, now: number): boolean {
   return (
