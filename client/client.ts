@@ -284,7 +284,7 @@ export class Client implements AsyncDisposable {
    * Runs `job` on a cron schedule. Each run happens on one of the processes that registered this name. Resolves without
    * waiting for the cluster.
    *
-   * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED on etcd or without the `node-cron` package.
+   * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED on etcd.
    * @example
    * await client.cron('cleanup', { rule: '0 3 * * *', timezone: 'UTC' }, async () => cleanUp());
    */

@@ -2,6 +2,7 @@
 import { checkObject, wrongType } from './core/argument-types.js';
 import type { Client } from './client.js';
 import type { ClusterCron as Coordinated } from './recipes/cron/cluster-cron.js';
+import { checkInstalledNodeCron } from './recipes/cron/installed-node-cron.js';
 import type { CronOptions } from './recipes/cron/spec.js';
 
 export type { RunCoordinator } from './recipes/cron/cluster-cron.js';
@@ -40,5 +41,6 @@ export type ClusterCron = Pick<Coordinated, keyof Coordinated>;
 export async function clusterCron(client: Client, options: ClusterCronOptions): Promise<ClusterCron> {
   if (client?.schedules === undefined) throw wrongType('the first argument of clusterCron must be a client', client);
   checkObject('clusterCron needs options such as { name, timezone }', options);
+  await checkInstalledNodeCron();
   return client.schedules.coordinate(options.name, options);
 }

@@ -17,11 +17,15 @@ import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
 import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
+import { embedCronParser } from './cron-parser.js';
 import { makeStructural, withdrawInternals } from './declarations.js';
 import { entryPoints } from './entry-points.js';
 import { removeStaleOutputs } from './stale-outputs.js';
 
 const root = join(import.meta.dirname, '..');
+const dist = join(root, 'dist');
+const cjs = join(dist, 'cjs');
+const CODE_FILE = /\.c?(js|ts)$/;
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
 const modulesOnly = ['leven', 'strip-json-comments'];
 /** Folders in a workspace's dist/ that are not compiled from that workspace. */
@@ -29,8 +33,9 @@ const addedFolders = ['package', 'common'];
 
 await cleanWorkspaces();
 await forwardFormerPaths();
-await assemble('dist', ['proto', 'common', 'client', 'server', 'ctl', 'testing'], { isCommonJs: false });
-await assemble('dist/cjs', ['proto', 'common', 'client', 'server', 'testing'], { isCommonJs: true });
+await assemble(['proto', 'common', 'client', 'server', 'ctl', 'testing']);
+await embedCronParser();
+await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
 await writeFenceSql();
 await assembleClientPackage();
 await bundleWorker('dist/server/backup/worker.js');
@@ -40,10 +45,6 @@ const bundled = [
   ...(await buildConsole()),
 ];
 await writeFile(join(root, 'dist/licenses.txt'), await licensesOf([...new Set(bundled)].toSorted()));
-
-interface Form {
-  readonly isCommonJs: boolean;
-}
 
 async function cleanWorkspaces(): Promise<void> {
   await removeStaleOutputs(join(root, 'proto/dist'), join(root, 'proto/gen'));
@@ -64,28 +65,21 @@ async function forwardFormerPaths(): Promise<void> {
   }
 }
 
-async function assemble(target: string, workspaces: readonly string[], { isCommonJs }: Form): Promise<void> {
-  await rm(join(root, target), { recursive: true, force: true });
+/** Copies the compiled workspaces to dist/. */
+async function assemble(workspaces: readonly string[]): Promise<void> {
+  await rm(dist, { recursive: true, force: true });
   for (const workspace of workspaces) {
     const compiled = join(root, workspace, 'dist');
     for (const file of await readdir(compiled, { recursive: true })) {
-      // Source maps would point to missing sources, and the commands are not needed as CommonJS modules.
-      if (!/\.c?(js|ts)$/.test(file) || (isCommonJs && /^(main|quorate)\./.test(file))) continue;
-      if (addedFolders.some((folder) => file.startsWith(folder + sep))) continue;
-      await addFile(join(compiled, file), join(root, target, workspace, file), join(root, target), isCommonJs);
+      // Source maps would point to missing sources.
+      if (!CODE_FILE.test(file) || addedFolders.some((folder) => file.startsWith(folder + sep))) continue;
+      await addFile(join(compiled, file), join(dist, workspace, file));
     }
-  }
-  if (!isCommonJs) return;
-  await writeFile(join(root, target, 'package.json'), '{ "type": "commonjs" }\n');
-  for (const name of modulesOnly) {
-    const source = join(root, 'node_modules', name);
-    await addFile(join(source, 'index.js'), join(root, target, name, 'index.js'), join(root, target), isCommonJs);
-    await cp(join(source, 'license'), join(root, target, name, 'license'));
   }
 }
 
-async function addFile(source: string, place: string, target: string, isCommonJs: boolean): Promise<void> {
-  const up = relative(dirname(place), target).replaceAll('\\', '/');
+async function addFile(source: string, place: string): Promise<void> {
+  const up = pathUp(place, dist);
   let code = (await readFile(source, 'utf8'))
     .replace(/^\/\/# sourceMappingURL=.*$/m, '')
     .replaceAll("'#common/", `'${up}/common/`)
@@ -93,10 +87,41 @@ async function addFile(source: string, place: string, target: string, isCommonJs
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
   if (place.endsWith('.d.ts'))
     code = withdrawInternals(source.startsWith(join(root, 'client', sep)) ? makeStructural(code) : code);
-  if (isCommonJs && place.endsWith('.js')) {
+  await write(place, code);
+}
+
+/** Converts folders of dist/ to dist/cjs/. */
+async function assembleCommonJs(folders: readonly string[]): Promise<void> {
+  for (const folder of folders) {
+    for (const file of await readdir(join(dist, folder), { recursive: true })) {
+      const isCommand = /^(main|quorate)\./.test(file);
+      if (CODE_FILE.test(file) && !isCommand) await addCommonJsFile(join(dist, folder, file), join(cjs, folder, file));
+    }
+  }
+  await writeFile(join(cjs, 'package.json'), '{ "type": "commonjs" }\n');
+  for (const name of modulesOnly) {
+    const source = join(root, 'node_modules', name);
+    await addCommonJsFile(join(source, 'index.js'), join(cjs, name, 'index.js'));
+    await cp(join(source, 'license'), join(cjs, name, 'license'));
+  }
+}
+
+async function addCommonJsFile(source: string, place: string): Promise<void> {
+  let code = await readFile(source, 'utf8');
+  if (place.endsWith('.js')) {
+    const up = pathUp(place, cjs);
     for (const name of modulesOnly) code = code.replaceAll(`from '${name}'`, `from '${up}/${name}/index.js'`);
     code = await toCommonJs(code);
   }
+  await write(place, code);
+}
+
+/** Returns the relative path from the folder of `file` to `ancestor`. */
+function pathUp(file: string, ancestor: string): string {
+  return relative(dirname(file), ancestor).replaceAll('\\', '/');
+}
+
+async function write(place: string, code: string): Promise<void> {
   await mkdir(dirname(place), { recursive: true });
   await writeFile(place, code);
 }

@@ -3,6 +3,7 @@ import { loadServices } from '../client/admin/services.js';
 import { checkBoolean, checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
 import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
+import { checkInstalledNodeCron } from '../client/recipes/cron/installed-node-cron.js';
 import { loadParser } from '../client/recipes/cron/rule-parser.js';
 import type { Client } from '../client/index.js';
 import type { Random } from '../server/lib/random.js';
@@ -98,8 +99,8 @@ export class VirtualCluster implements TestCluster {
   /** Creates a cluster, and resolves when it has a leader. */
   static async start(options: TestClusterOptions): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(options);
-    // An import is real I/O, which must not happen during a run. If node-cron is missing, `client.cron` reports that.
-    await Promise.all([loadParser().catch(() => undefined), loadServices()]);
+    // An import is real I/O, which must not happen during a run. If node-cron is missing, `clusterCron` reports that.
+    await Promise.all([loadParser(), checkInstalledNodeCron().catch(() => undefined), loadServices()]);
     await Promise.all(cluster.members.map((member) => member.restart()));
     pick(cluster.#random, cluster.members).serving?.node.campaign();
     await cluster.advanceUntil(Promise.all(cluster.members.map(async ({ serving }) => serving?.published)));

@@ -237,7 +237,7 @@ export const scheduleCommands: readonly CommandSpec[] = [
     summary: 'run a command on a cron schedule, each time on one machine',
     details: `Start it on several machines: at each scheduled time, one of them runs the command under a lock, as
 \`locks run\` does. The command gets QUORATE_LOCK, QUORATE_TOKEN and QUORATE_SCHEDULED_AT in its
-environment. This needs the package node-cron.
+environment.
 
 If the rule restricts both the day of the month and the weekday, a day must match both fields. With
 --day-fields crontab it must match either, as in a crontab.

@@ -46,17 +46,17 @@ async function packFolder(source: string, destination: string): Promise<string> 
   return join(destination, name);
 }
 
-/** `source` is a tarball or a git URL. Also installs `node-cron`, as the README does. */
+/** `source` is a tarball or a git URL. */
 export async function installPackage(source: string, project: string, env: NodeJS.ProcessEnv = {}): Promise<void> {
   await mkdir(project, { recursive: true });
   await writeFile(join(project, 'package.json'), '{ "type": "module" }');
-  const args = ['install', '--no-audit', '--no-fund', source, 'node-cron@4'];
+  const args = ['install', '--no-audit', '--no-fund', source];
   await run('npm', args, { cwd: project, env: { ...npmEnvironment(), ...preferNpmCache, ...env } });
 }
 
 /**
  * A cheaper `installPackage`, for tests that are not about the installation: unpacks the tarball, and links its declared
- * dependencies and `node-cron` to the checkout's copies.
+ * dependencies to the checkout's copies.
  */
 export async function unpackPackage(tarball: string, project: string): Promise<void> {
   const target = join(project, 'node_modules/quorate');
@@ -64,7 +64,7 @@ export async function unpackPackage(tarball: string, project: string): Promise<v
   await writeFile(join(project, 'package.json'), '{ "type": "module" }');
   await run('tar', ['-xzf', tarball, '-C', target, '--strip-components=1']);
   const { dependencies } = JSON.parse(await readFile(join(target, 'package.json'), 'utf8'));
-  for (const name of [...Object.keys(dependencies), 'node-cron']) {
+  for (const name of Object.keys(dependencies)) {
     const link = join(project, 'node_modules', name);
     await mkdir(dirname(link), { recursive: true });
     await symlink(join(root, 'node_modules', name), link);

@@ -40,17 +40,16 @@ const tutorial = await readFile(join(root, 'docs/getting-started.md'), 'utf8');
 const tarballScript = /```sh\n(npm ci\n[^`]*)```/.exec(tutorial)?.[1] ?? 'false';
 
 /** Each of the two installers gets a checkout, and creates `project` beside it. */
-async function fromTarball(checkout: string, project: string, PATH: string): Promise<void> {
+async function fromTarball(checkout: string, _project: string, PATH: string): Promise<void> {
   const options = { cwd: checkout, env: { ...npmEnvironment(), ...preferNpmCache, PATH }, maxBuffer: Infinity };
   await run('bash', ['-ec', tarballScript], options);
-  await run('npm', ['install', 'node-cron@4'], { ...options, cwd: project });
 }
 
 async function fromGit(checkout: string, project: string, PATH: string): Promise<void> {
   await mkdir(project);
   const options = { cwd: project, env: { ...npmEnvironment(), ...preferNpmCache, PATH }, maxBuffer: Infinity };
   const script = gitScript.replace('REPOSITORY_URL', `file://${checkout}`);
-  await run('bash', ['-ec', `npm init --yes\n${script}npm install node-cron@4`], options);
+  await run('bash', ['-ec', `npm init --yes\n${script}`], options);
 }
 
 /** Returns the first example in the overview that contains `word`, changed to connect to `endpoint`. */
@@ -103,10 +102,6 @@ describe.skipIf(older === '' || newer === '').each(installations)('quorate from 
       const ctl = join(project, 'node_modules/.bin/quoratectl');
       const printed = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: { PATH } });
       expect(printed.stdout).toBe('hello\n');
-      const nodeCron = join(project, 'node_modules/node-cron');
-      await rename(nodeCron, `${nodeCron}-away`);
-      await expect(output('client.cron')).rejects.toThrow('npm install node-cron@4');
-      await rename(`${nodeCron}-away`, nodeCron);
       expect(await output('client.cron')).toMatch(/^report for \S+Z\n$/);
     } finally {
       await member.stop();

@@ -187,7 +187,6 @@ export class Schedules {
 
   /** @internal */
   async coordinate(name: string, options: Omit<CronOptions, 'rule'>): Promise<ClusterCron> {
-    await loadParser();
     checkName(name);
     checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
     const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(this.#deps, options) };

@@ -33,7 +33,10 @@ const WORK_TESTS = [
   'test/client/recipes/registry/rolling-restart.long.test.ts',
 ];
 
-const FRAMEWORK_TEST = 'test/client/integrations/frameworks/nextjs.long.test.ts';
+const FRAMEWORK_TESTS = [
+  'test/client/integrations/frameworks/nextjs.long.test.ts',
+  'test/client/integrations/frameworks/bundlers.long.test.ts',
+];
 const RUNTIME_TEST = 'test/client/runtimes.long.test.ts';
 const ROCKSDB_TEST = 'test/server/engines/rocksdb-steps.long.test.ts';
 
@@ -49,7 +52,7 @@ export const PARTS: readonly Part[] = [
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },
-  { name: 'frameworks', share: 4, steps: ({ seed }) => [testStep(seed, 'long', [FRAMEWORK_TEST])] },
+  { name: 'frameworks', share: 4, steps: ({ seed }) => [testStep(seed, 'long', FRAMEWORK_TESTS)] },
   { name: 'soak', share: 20, steps: ({ minutes }) => [soakStep(Math.max(SOAK_MINUTES_MIN, Math.round(minutes)))] },
   { name: 'quiet-soak', share: 3, steps: () => [quietSoakStep()] },
   {
@@ -102,7 +105,7 @@ function processSteps(seed: number): readonly Step[] {
         file.endsWith('.long.test.ts') && (!file.startsWith('verification/sim') || file.endsWith('sim.long.test.ts')),
     )
     .map((file) => join('test', file))
-    .filter((file) => ![FRAMEWORK_TEST, RUNTIME_TEST, ROCKSDB_TEST].includes(file))
+    .filter((file) => ![...FRAMEWORK_TESTS, RUNTIME_TEST, ROCKSDB_TEST].includes(file))
     .filter((file) => !WORK_TESTS.includes(file));
   return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
 }

@@ -17,15 +17,19 @@ import { installPackage, npmEnvironment, pack, preferNpmCache } from '../../../h
 import { freePort } from '../../../harness/ports.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
 import { needsNightly } from '../../../harness/requirements.js';
-import { nextjsFiles, outputOf, untilPrinted, untilReady } from './programs.js';
+import {
+  NEXT,
+  NEXT_PACKAGES,
+  nextjsFiles,
+  NO_TELEMETRY,
+  NO_UPGRADE_CHECK,
+  outputOf,
+  untilPrinted,
+  untilReady,
+} from './programs.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
-const PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
-const NEXT = 'node_modules/next/dist/bin/next';
-const NO_TELEMETRY = { NEXT_TELEMETRY_DISABLED: '1' };
-/** Without this setting, `next build` and `next dev` look for security advisories on the internet. */
-const NO_UPGRADE_CHECK = 'experimental: { agentUpgrade: false }';
 const JOB = "() => console.log('cleaning up')";
 /** Replaces the guide's job with one that is still running when the shutdown begins. */
 const SLOW_JOB = `async ({ stopSignal }) => {
@@ -96,7 +100,7 @@ describe.runIf(needsNightly() && requirePeer('quorate'))('the Next.js applicatio
     endpoints = members.map(({ endpoint }) => endpoint).join();
     await installPackage(await pack(project), project);
     const env = { ...npmEnvironment(), ...preferNpmCache };
-    await run('npm', ['install', '--no-audit', '--no-fund', '--save-exact', ...PACKAGES], { cwd: project, env });
+    await run('npm', ['install', '--no-audit', '--no-fund', '--save-exact', ...NEXT_PACKAGES], { cwd: project, env });
     for (const [path, code] of nextjsFiles()) {
       await write(path, code.replace(JOB, SLOW_JOB).replace('serverExternalPackages', `${NO_UPGRADE_CHECK}, $&`));
     }

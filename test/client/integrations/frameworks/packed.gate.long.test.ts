@@ -234,22 +234,21 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
       });`;
     beforeAll(() => write('app.js', program));
 
-    const formats = [['mjs', esm] as const, ...(isNightly ? [['cjs', cjs] as const] : [])];
-    it.each(formats)(
-      'runs as app.%s, and contains no server, testing or framework code',
-      async (extension, command) => {
-        await bundle(`${command} --metafile=meta.json`);
-        expect(await node(`dist/app.${extension}`)).toEqual({ stdout: 'locked\n', stderr: '' });
-        const { inputs }: Metafile = JSON.parse(await readFile(join(project, 'meta.json'), 'utf8'));
-        const paths = Object.keys(inputs).flatMap((path) => path.split('node_modules/').slice(1).slice(-1));
-        expect(paths).toContain('quorate/dist/client/client.js');
-        const isForeign = (path: string): boolean =>
-          /^quorate\/(?!dist\/(client|common|proto)\/)|^quorate\/dist\/client\/integrations\/|^(@nestjs|fastify)\//.test(
-            path,
-          );
-        expect(paths.filter(isForeign)).toEqual([]);
-      },
-    );
+    it.each([
+      ['mjs', esm],
+      ['cjs', cjs],
+    ])('runs as app.%s, and contains no server, testing or framework code', async (extension, command) => {
+      await bundle(`${command} --metafile=meta.json`);
+      expect(await node(`dist/app.${extension}`)).toEqual({ stdout: 'locked\n', stderr: '' });
+      const { inputs }: Metafile = JSON.parse(await readFile(join(project, 'meta.json'), 'utf8'));
+      const paths = Object.keys(inputs).flatMap((path) => path.split('node_modules/').slice(1).slice(-1));
+      expect(paths).toContain('quorate/dist/client/index.js');
+      const isForeign = (path: string): boolean =>
+        /^quorate\/(?!dist\/(client|common|proto)\/)|^quorate\/dist\/client\/integrations\/|^(@nestjs|fastify)\//.test(
+          path,
+        );
+      expect(paths.filter(isForeign)).toEqual([]);
+    });
 
     it.runIf(needsNightly())(
       "fails as an ES module without esbuild's --banner flag, with the error that the guide quotes",

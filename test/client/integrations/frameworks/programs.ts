@@ -4,6 +4,11 @@ import { settleTimeoutMs, until } from '../../../harness/cluster.js';
 import type { RunningProcess } from '../../../harness/process.js';
 
 export const OTHER_GUIDE = 'express-nextjs-esbuild';
+export const NEXT_PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
+export const NEXT = 'node_modules/next/dist/bin/next';
+export const NO_TELEMETRY = { NEXT_TELEMETRY_DISABLED: '1' };
+/** Without this setting, `next build` and `next dev` look for security advisories on the internet. */
+export const NO_UPGRADE_CHECK = 'experimental: { agentUpgrade: false }';
 
 /** Returns the code blocks of a guide that follow the comment `docs: MARKER`. */
 export function blocksOf(guide: string, marker: string): readonly string[] {

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
-import { loadNodeCron } from '../../../../client/recipes/cron/rule-parser.js';
+import { checkNodeCron } from '../../../../client/recipes/cron/installed-node-cron.js';
 
 const failing = (message: string, code: string) => async () => {
   throw Object.assign(new Error(message), { code });
 };
 
 it.each(['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'])(
-  'loadNodeCron names the package to install if node-cron is missing: %s',
+  'checkNodeCron names the package to install if node-cron is missing: %s',
   async (code) => {
-    const loading = loadNodeCron(failing('no such package', code));
+    const loading = checkNodeCron(failing('no such package', code));
     await expect(loading).rejects.toMatchObject({
       code: 'UNSUPPORTED',
       detail: expect.stringMatching(/: npm install node-cron@4$/),
@@ -16,8 +16,8 @@ it.each(['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'])(
   },
 );
 
-it('loadNodeCron reports the cause if node-cron fails to load, as in a CommonJS bundle', async () => {
-  const loading = loadNodeCron(failing('The "path" argument must be of type string', 'ERR_INVALID_ARG_TYPE'));
+it('checkNodeCron reports the cause if node-cron fails to load, as in a CommonJS bundle', async () => {
+  const loading = checkNodeCron(failing('The "path" argument must be of type string', 'ERR_INVALID_ARG_TYPE'));
   const detail = expect.stringMatching(
     /^node-cron failed to load \(The "path" argument .*\): exclude it from your bundle/,
   );

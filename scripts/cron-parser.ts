@@ -1,0 +1,40 @@
+/** Copies the rule parser of `node-cron` into the client, so that schedules need no further package. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { build, type Plugin } from 'esbuild';
+
+const root = join(import.meta.dirname, '..');
+const MODULE = 'dist/client/recipes/cron/node-cron-parser.js';
+
+/**
+ * Lets esbuild drop the scheduler of node-cron. On load, that code locates its own files through `import.meta.url`,
+ * which fails in an application's CommonJS bundle.
+ */
+const dropScheduler: Plugin = {
+  name: 'drop the scheduler',
+  setup(plugins) {
+    plugins.onResolve({ filter: /^(node:)?(child_process|crypto|events|path|url)$/ }, () => ({
+      external: true,
+      sideEffects: false,
+    }));
+    plugins.onLoad({ filter: /node-cron\.js$/ }, async ({ path }) => {
+      const code = await readFile(path, 'utf8');
+      return { contents: code.replaceAll(/^(const \w+) = .*import\.meta\.url.*;$/gm, '$1 = undefined;') };
+    });
+  },
+};
+
+export async function embedCronParser(): Promise<void> {
+  const license = await readFile(join(root, 'node_modules/node-cron/LICENSE.md'), 'utf8');
+  await build({
+    absWorkingDir: root,
+    entryPoints: [MODULE],
+    outfile: MODULE,
+    allowOverwrite: true,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    banner: { js: `/*! The rule parser of node-cron.\n\n${license.trim()}\n*/` },
+    plugins: [dropScheduler],
+  });
+}

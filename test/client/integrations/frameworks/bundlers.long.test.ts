@@ -1,0 +1,110 @@
+/** Bundles a program with the defaults of esbuild, webpack and Turbopack, in a project that has no `node-cron`. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { useMembers } from '../../../harness/etcd.js';
+import { installPackage, npmEnvironment, pack, packClient, preferNpmCache } from '../../../harness/package.js';
+import { freePort } from '../../../harness/ports.js';
+import { startProcess } from '../../../harness/process.js';
+import { needsNightly } from '../../../harness/requirements.js';
+import { NEXT, NEXT_PACKAGES, NO_TELEMETRY, NO_UPGRADE_CHECK, untilPrinted } from './programs.js';
+
+const run = promisify(execFile);
+const WEBPACK_PACKAGES = ['webpack@5.114.5', 'webpack-cli@6.0.1'];
+const RESULT = 'locked scheduled';
+
+const workOf = (name: string, endpoint: string): string => `
+  import { connect } from '${name}';
+  export async function work() {
+    const client = await connect('${endpoint}', { namespace: crypto.randomUUID() });
+    const locked = await client.locks.request('bundled', () => 'locked');
+    const scheduled = await new Promise((resolve, reject) => {
+      client.cron('bundled', { rule: '* * * * * *', timezone: 'UTC' }, () => resolve('scheduled')).catch(reject);
+    });
+    await client.close();
+    return locked + ' ' + scheduled;
+  }`;
+
+describe.each([
+  { name: 'quorate', packInto: pack },
+  { name: '@quorate/client', packInto: packClient },
+])('a program with a lock and a schedule of $name', ({ name, packInto }) => {
+  const cluster = useMembers('quorate', 1);
+  let project = '';
+  /** The folder of the bundles. It is outside the project, so that a bundle cannot load an installed package. */
+  let output = '';
+
+  async function write(path: string, code: string): Promise<void> {
+    await mkdir(dirname(join(project, path)), { recursive: true });
+    await writeFile(join(project, path), code);
+  }
+
+  async function install(packages: readonly string[]): Promise<void> {
+    const env = { ...npmEnvironment(), ...preferNpmCache };
+    await run('npm', ['install', '--no-audit', '--no-fund', '--save-exact', ...packages], { cwd: project, env });
+  }
+
+  async function expectToRun(bundle: string): Promise<void> {
+    expect(await run(process.execPath, [bundle])).toEqual({ stdout: `${RESULT}\n`, stderr: '' });
+  }
+
+  beforeAll(async () => {
+    project = await mkdtemp(join(tmpdir(), 'quorate-bundlers-'));
+    output = await mkdtemp(join(tmpdir(), 'quorate-bundles-'));
+    await installPackage(await packInto(project), project);
+    expect(existsSync(join(project, 'node_modules/node-cron'))).toBe(false);
+    await write('work.js', workOf(name, cluster().endpoints[0] ?? ''));
+    await write('app.js', "import { work } from './work.js'; work().then(console.log);");
+  }, 600_000);
+  afterAll(async () => {
+    for (const folder of [project, output]) await rm(folder, { recursive: true, force: true });
+  });
+
+  it('runs as a bundle of esbuild, which reports no warning', async () => {
+    const outfile = join(output, 'esbuild.cjs');
+    const { warnings } = await build({
+      entryPoints: [join(project, 'app.js')],
+      bundle: true,
+      platform: 'node',
+      outfile,
+    });
+    expect(warnings).toEqual([]);
+    await expectToRun(outfile);
+  });
+
+  it.runIf(needsNightly())('runs as a bundle of webpack, which reports no warning', async () => {
+    await install(WEBPACK_PACKAGES);
+    const args = ['./app.js', '--target=node', '--mode=production', '--fail-on-warnings', `--output-path=${output}`];
+    await run(join(project, 'node_modules/.bin/webpack'), args, { cwd: project });
+    await expectToRun(join(output, 'main.js'));
+  });
+
+  it.runIf(needsNightly())('runs in a route of Next.js, whose Turbopack reports no warning', async () => {
+    await install(NEXT_PACKAGES);
+    await write('next.config.js', `export default { ${NO_UPGRADE_CHECK} };`);
+    await write(
+      'app/work/route.js',
+      "import { work } from '../../work.js'; export const POST = async () => new Response(await work());",
+    );
+    const { PATH, HOME } = process.env;
+    const built = await run(process.execPath, [NEXT, 'build'], { cwd: project, env: { PATH, HOME, ...NO_TELEMETRY } });
+    expect(built.stdout).toContain('Turbopack');
+    expect(built.stdout + built.stderr).not.toMatch(/warning/i);
+    const port = String(await freePort());
+    const server = await startProcess({
+      command: process.execPath,
+      args: [join(project, NEXT), 'start', project, '--hostname', '127.0.0.1', '--port', port],
+      logFile: join(project, 'next.log'),
+      env: NO_TELEMETRY,
+    });
+    onTestFinished(async () => void (await server.stop()));
+    await untilPrinted(server, /Ready in/);
+    const response = await fetch(`http://127.0.0.1:${port}/work`, { method: 'POST' });
+    expect(await response.text()).toBe(RESULT);
+  });
+});
