@@ -32,6 +32,7 @@
  * npm run bench -- backup [--rounds 3] [--only quorate|etcd] [--keys 100000]
  * npm run bench -- scan [--rounds 3] [--keys 1000000]
  * npm run bench -- wan [--rounds 1]
+ * npm run bench -- startup [--rounds 40] [--baseline CHECKOUT]
  * npm run bench -- testing [--rounds 9]
  * npm run bench -- explore [--baseline CHECKOUT]
  * npm run bench -- console [--minutes 10] [--rounds 15] [--keys 500000] [--part heap,puts,cost]
@@ -87,6 +88,7 @@ import { runRecipes } from './recipes.js';
 import { runRestarts } from './restart.js';
 import { runScans } from './scan.js';
 import { type KeyLoads, sdkLoads } from './sdk.js';
+import { runStartup } from './startup.js';
 import { runTestCluster } from './test-cluster.js';
 import { startWithTls } from './tls.js';
 import { unaryLoads } from './unary.js';
@@ -275,6 +277,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     const warmUpSeconds = positive('warm-up', values['warm-up'] ?? '10');
     console.log(await runAdvisory({ ...schedule(0.5, 5), warmUpSeconds, nodeArgs }));
   },
+  startup: async () => console.log(await runStartup(rounds(40), baseline)),
   testing: async () => console.log(await runTestCluster(rounds(9))),
   explore: async () => console.log(await runExploreCost(baseline)),
   async console() {
