@@ -13,7 +13,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [all, nightly]
+        include:
+          - { tier: all, node: 24 }
+          - { tier: all, node: 26 }
+          - { tier: nightly, node: 26 }
+          # The only job with RocksDB, the engine of the image.
+          - { tier: nightly, node: 20 }
     uses: ./.github/workflows/tests.yaml
     with:
       tier: ${{ matrix.tier }}
+      node: ${{ matrix.node }}

@@ -43,9 +43,14 @@ jobs:
 
   test:
     needs: check
+    strategy:
+      matrix:
+        # Node.js 20 tests RocksDB, the engine of the image.
+        node: [20, 24, 26]
     uses: ./.github/workflows/tests.yaml
     with:
       tier: all
+      node: ${{ matrix.node }}
 
   # Each architecture builds on its own runner, because compiling RocksDB under emulation is slow.
   image:

@@ -9,9 +9,9 @@ on:
         type: string
         required: true
       node:
-        description: Major version of Node.js. RocksDB has a prebuilt binding only for 20.
+        description: Major version of Node.js. Members use RocksDB on 20, which has a prebuilt binding, and otherwise classic-level.
         type: number
-        default: 20
+        default: 26
 
 permissions:
   contents: read
@@ -52,11 +52,12 @@ jobs:
       - if: inputs.tier == 'all'
         run: npm run test:all
       # The part `kubernetes` needs cgroup v1, and the runners have cgroup v2.
+      # The parts `rocksdb` and `benches` need RocksDB.
       - if: inputs.tier == 'nightly'
-        run: npm run test:nightly -- --skip kubernetes
+        run: npm run test:nightly -- --skip kubernetes ${{ inputs.node != 20 && '--skip rocksdb --skip benches' || '' }}
       - if: failure() && inputs.tier == 'nightly'
         uses: actions/upload-artifact@v4
         with:
-          name: nightly
+          name: nightly-node-${{ inputs.node }}
           path: .nightly
           include-hidden-files: true
