@@ -1,0 +1,90 @@
+/** Tests the current major version of NestJS, from the registry. The checkout has the oldest supported version. */
+import { execFile } from 'node:child_process';
+import { copyFile, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { requirePeer, useMembers } from '../../../harness/etcd.js';
+import { installPackage, npmEnvironment, pack, preferNpmCache } from '../../../harness/package.js';
+import { startProcess } from '../../../harness/process.js';
+import { blocksOf, untilPrinted } from './programs.js';
+
+const run = promisify(execFile);
+const root = resolve(import.meta.dirname, '../../../..');
+const VERSION = '12.8.0';
+const NESTJS = ['@nestjs/common', '@nestjs/core'];
+
+describe.runIf(requirePeer('quorate'))(`NestJS ${VERSION}`, () => {
+  const cluster = useMembers('quorate', 1);
+  const endpoint = (): string => cluster().endpoints[0] ?? '';
+  let project: string;
+
+  beforeAll(async () => {
+    project = await mkdtemp(join(tmpdir(), 'quorate-nestjs-'));
+    await installPackage(await pack(project), project);
+    const packages = [...NESTJS.map((name) => `${name}@${VERSION}`), 'reflect-metadata@0.2.2', 'rxjs@7.8.2'];
+    const env = { ...npmEnvironment(), ...preferNpmCache };
+    await run('npm', ['install', '--no-audit', '--no-fund', ...packages], { cwd: project, env });
+
+    await symlink(join(root, 'node_modules/@types'), join(project, 'types'));
+    await copyFile(join(root, 'examples/nestjs-app.ts'), join(project, 'app.cts'));
+    const [guide = ''] = blocksOf('nestjs', 'frameworks');
+    await writeFile(join(project, 'guide.ts'), guide.replaceAll('127.0.0.1:2379', endpoint()));
+    const compilerOptions = {
+      module: 'nodenext',
+      target: 'es2023',
+      typeRoots: ['types'],
+      types: ['node'],
+      strict: true,
+      skipLibCheck: true,
+      experimentalDecorators: true,
+      emitDecoratorMetadata: true,
+    };
+    await writeFile(
+      join(project, 'tsconfig.json'),
+      JSON.stringify({ compilerOptions, files: ['app.cts', 'guide.ts'] }),
+    );
+    const compiled = await run(join(root, 'node_modules/.bin/tsc'), [], { cwd: project }).catch(
+      (error: { stdout: string }) => error,
+    );
+    expect(compiled.stdout).toBe('');
+  }, 600_000);
+
+  afterAll(() => rm(project, { recursive: true }));
+
+  it('runs the program of the guide as an ES module', async () => {
+    const { stdout } = await run(process.execPath, ['guide.js'], { cwd: project });
+    expect(stdout).toContain("{ quorate: { status: 'up', state: 'connected' } }");
+  });
+
+  it('leads and runs a schedule in the example, as CommonJS', async () => {
+    const program = await startProcess({
+      command: process.execPath,
+      args: [join(project, 'app.cjs'), 'nest'],
+      logFile: join(project, 'app.log'),
+      env: { QUORATE_ENDPOINTS: endpoint() },
+    });
+    onTestFinished(() => program.signal('SIGKILL'));
+    await untilPrinted(program, /leads in term/);
+    await untilPrinted(program, /runs tick/);
+    const { code, signal } = await program.stop();
+    expect([0, 'SIGTERM']).toContain(code ?? signal);
+  });
+
+  it('passes the tests of the module and its decorators', async () => {
+    const config = {
+      root,
+      resolve: { alias: Object.fromEntries(NESTJS.map((name) => [name, join(project, 'node_modules', name)])) },
+      ssr: { resolve: { conditions: ['quorate-source', 'node'] } },
+      test: { include: ['test/client/integrations/frameworks/nestjs.slow.test.ts'], testTimeout: 120_000 },
+    };
+    const file = join(project, 'vitest.config.mjs');
+    await writeFile(file, `export default ${JSON.stringify(config)};`);
+    const args = ['run', '--config', file, '--reporter=json'];
+    const { stdout } = await run(join(root, 'node_modules/.bin/vitest'), args, { cwd: root });
+    const { numPassedTests, numTotalTests } = JSON.parse(stdout);
+    expect(numTotalTests).toBeGreaterThan(0);
+    expect(numPassedTests).toBe(numTotalTests);
+  });
+});
