@@ -141,11 +141,14 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       expect(await runReleasedProgram(endpoints, mode, release)).toContain(`program of ${release}: ${mode} holds`);
     }
 
-    it.for([
+    const archives = [
       { archive: 'one-rocksdb', members: 1 },
-      ...(isAbridged || backedUp !== 'one-classic' ? [] : [{ archive: 'one-classic', members: 1 }]),
+      ...(backedUp === 'one-classic' ? [{ archive: 'one-classic', members: 1 }] : []),
       { archive: 'three-classic', members: 3 },
-    ])(
+    ];
+    const [cheapest] = archives.filter(({ archive }) => hasRocksdb || !archive.endsWith('rocksdb'));
+
+    it.for(archives.filter((one) => !isAbridged || one === cheapest))(
       "the data directory $archive opens with all data, and that release's client program reads it",
       async ({ archive, members }, { skip }) => {
         skip(archive.endsWith('rocksdb') && !hasRocksdb);
@@ -155,20 +158,6 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         await runProgram(specs, 'read');
       },
     );
-
-    it('a backup of that release restores with all keys and users', async () => {
-      const specs = await planMembers(1, root);
-      for (const spec of specs) {
-        const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
-        await run(process.execPath, [quorateMain, 'restore', releasedFile(release, 'backup.db.gz'), ...flags]);
-        await start(spec, untilLeaderKnown);
-        const [content, { keys, kvsSha256, revision }] = [await contentOf(spec), await recorded(backedUp)];
-        expect(content).toMatchObject({ keys, kvsSha256 });
-        expect(content.revision).toBeGreaterThanOrEqual(revision);
-      }
-      // After a restore, the feed of this release's program starts with a snapshot.
-      await runProgram(specs, release === '7f2a11ac' ? 'recovered' : 'read');
-    });
 
     const ifRecorded = (archive: string) => (existsSync(releasedFile(release, `${archive}.tgz`)) ? [archive] : []);
 
@@ -200,6 +189,20 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
     );
 
     if (isAbridged) return;
+    it('a backup of that release restores with all keys and users', async () => {
+      const specs = await planMembers(1, root);
+      for (const spec of specs) {
+        const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
+        await run(process.execPath, [quorateMain, 'restore', releasedFile(release, 'backup.db.gz'), ...flags]);
+        await start(spec, untilLeaderKnown);
+        const [content, { keys, kvsSha256, revision }] = [await contentOf(spec), await recorded(backedUp)];
+        expect(content).toMatchObject({ keys, kvsSha256 });
+        expect(content.revision).toBeGreaterThanOrEqual(revision);
+      }
+      // After a restore, the feed of this release's program starts with a snapshot.
+      await runProgram(specs, release === '7f2a11ac' ? 'recovered' : 'read');
+    });
+
     it("that release's client program writes to a new cluster and reads the data back", async () => {
       const specs = await planMembers(1, root);
       await Promise.all(specs.map((spec) => start(spec)));

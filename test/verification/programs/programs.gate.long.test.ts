@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { programsStep } from '../nightly/steps.js';
 
-/** These take about a minute. */
-const SEEDS = 80;
+/** A seed takes about a second. */
+const SEEDS = process.env['QUORATE_GATE'] === '1' ? 30 : 80;
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
