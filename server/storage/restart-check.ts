@@ -33,7 +33,8 @@ export class RestartCheck {
   #engineDamage: Damage | undefined;
   #wasDamaged = false;
   #failedChecks = 0;
-  #loggedAt = -Infinity;
+  /** When the current problem was last logged. */
+  #loggedAt = 0;
   #timer: Timer | undefined;
   #checking: Promise<void> | undefined;
   #isStopped = false;

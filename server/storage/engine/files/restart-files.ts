@@ -60,8 +60,7 @@ export class RestartFiles {
     if (shortTables.size === 0 && !isWalDamaged) return undefined;
     // The engine removes a file from the manifest before it deletes the file.
     const now = await this.#folder.readLiveManifest();
-    const [, tableDamage] = [...shortTables].find(([number]) => now?.tables.has(number)) ?? [];
-    if (tableDamage !== undefined) return unreadable(tableDamage);
+    for (const [number, description] of shortTables) if (now?.tables.has(number)) return unreadable(description);
     if (!isWalDamaged || now?.firstWal !== manifest.firstWal) return undefined;
     const description = `a write-ahead log (*.log) in ${path} was emptied, truncated or replaced`;
     return { description, affectsReads: false };
