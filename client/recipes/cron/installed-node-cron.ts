@@ -11,14 +11,17 @@ interface AnyNodeCron {
   readonly setRunCoordinator?: unknown;
 }
 
-/** Caches a success, because even a repeated dynamic import is asynchronous and takes time. */
-let isChecked = false;
+/**
+ * Marks a success, because even a repeated dynamic import is real I/O, which must not happen on a virtual clock. The mark
+ * is global, because `quorate/testing` makes the check for an application that may use `@quorate/client`.
+ */
+const IS_CHECKED = Symbol.for('@quorate/client/node-cron-checked');
 
 /** Rejects with UNSUPPORTED and an install hint if the application's `node-cron` is missing or too old. */
 export async function checkInstalledNodeCron(): Promise<void> {
-  if (isChecked) return;
+  if (IS_CHECKED in globalThis) return;
   await checkNodeCron(() => import('node-cron'));
-  isChecked = true;
+  Object.defineProperty(globalThis, IS_CHECKED, { value: true, configurable: true });
 }
 
 export async function checkNodeCron(load: () => Promise<AnyNodeCron>): Promise<void> {
