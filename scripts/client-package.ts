@@ -5,7 +5,6 @@
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
-import { specifierOf } from './concatenate.js';
 import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.js';
 
 const root = join(import.meta.dirname, '..');
@@ -34,7 +33,7 @@ export async function assembleClientPackage(): Promise<void> {
   // The workspace's own build has these modules directly in dist/, and earlier releases packed that build.
   for (const module of ['client/index', ...clientEntryPoints.flatMap(({ formerly }) => formerly ?? [])]) {
     const former = module.replace('client/', '');
-    const code = `export * from '${specifierOf(former, module)}.js';\n`;
+    const code = `export * from '${specifier(former, module)}.js';\n`;
     for (const extension of ['.js', '.d.ts']) await write(former + extension, code);
   }
   for (const folder of PUBLIC_PROTOS) await cp(join(root, folder), join(target, folder), { recursive: true });
@@ -58,8 +57,13 @@ async function reachedDeclarations(): Promise<ReadonlySet<string>> {
 }
 
 async function addFile(file: string): Promise<void> {
-  const wire = specifierOf(file, `${file.startsWith('cjs/') ? 'cjs/' : ''}protobuf/wire/binary-encoding.js`);
+  const wire = specifier(file, `${file.startsWith('cjs/') ? 'cjs/' : ''}protobuf/wire/binary-encoding.js`);
   await write(file, (await readFile(join(root, 'dist', file), 'utf8')).replaceAll('@bufbuild/protobuf/wire', wire));
+}
+
+/** Returns the specifier with which `importer` imports `module`. Both paths are relative to the package's dist/. */
+function specifier(importer: string, module: string): string {
+  return posix.relative(posix.dirname(importer), module).replace(/^(?!\.)/, './');
 }
 
 async function write(file: string, code: string): Promise<void> {

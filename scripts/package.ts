@@ -3,7 +3,6 @@
  *
  *   dist/              The package `quorate`. npm does not install the workspaces of a dependency, so they are copied
  *                      side by side and import each other by relative paths. The two commands are bundled.
- *   dist/client/       The client. Most of its modules are concatenated, and node-cron's rule parser is copied in.
  *   dist/console/      The web console, bundled.
  *   dist/cjs/          The same code as CommonJS, because Jest and older Node.js releases cannot `require` ES modules.
  *
@@ -16,7 +15,6 @@ import { dirname, join, posix, relative, sep } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
-import { bundleClient } from './client-bundles.js';
 import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
 import { embedCronParser } from './cron-parser.js';
@@ -37,7 +35,6 @@ await cleanWorkspaces();
 await forwardFormerPaths();
 await assemble(['proto', 'common', 'client', 'server', 'ctl', 'testing']);
 await embedCronParser();
-await bundleClient();
 await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
 await writeFenceSql();
 await assembleClientPackage();

@@ -12,8 +12,8 @@ const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
 
 /** The test program. No member is running, so a connection error proves that the thread started. */
-const programOf = (client: string): string => `
-  import { connect } from '${client}';
+const program = `
+  import { connect } from '@quorate/client';
   const options = { leaseRenewer: 'worker', connectTimeout: 100 };
   connect('127.0.0.1:' + process.argv[2], options).catch((error) => console.log(error.message));
 `;
@@ -21,20 +21,18 @@ const programOf = (client: string): string => `
 const requireInModules = `import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);`;
 
 describe.each([
-  ['esm', '@quorate/client/renewer', '@quorate/client'],
-  ['cjs', 'quorate/renewer', '@quorate/client'],
-  // The published client is concatenated.
-  ['esm', './dist/client/calls/renewer/renewer.js', join(root, 'dist/client/index.js')],
+  ['esm', '@quorate/client/renewer'],
+  ['cjs', 'quorate/renewer'],
 ] as const)(
   'an application bundled in the format %s with the worker entry point %s',
   { timeout: 60_000 },
-  (format, renewer, client) => {
+  (format, renewer) => {
     let folder = '';
 
     beforeAll(async () => {
       folder = await mkdtemp(join(tmpdir(), 'quorate-bundle-'));
       await writeFile(join(folder, 'package.json'), JSON.stringify({ type: format === 'esm' ? 'module' : 'commonjs' }));
-      await writeFile(join(folder, 'main.ts'), programOf(client));
+      await writeFile(join(folder, 'main.ts'), program);
       await build({
         entryPoints: { main: join(folder, 'main.ts'), renewer },
         outdir: folder,
