@@ -3,6 +3,7 @@
  *
  *   dist/              The package `quorate`. npm does not install the workspaces of a dependency, so they are copied
  *                      side by side and import each other by relative paths. The two commands are bundled.
+ *   dist/client/       The client. Most of its modules are merged into chunks.
  *   dist/console/      The web console, bundled.
  *   dist/cjs/          The same code as CommonJS, because Jest and older Node.js releases cannot `require` ES modules.
  *
@@ -15,6 +16,7 @@ import { dirname, join, posix, relative, sep } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
+import { mergeClientModules } from './client-chunks.js';
 import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
 import { embedCronParser } from './cron-parser.js';
@@ -37,13 +39,15 @@ await assemble(['proto', 'common', 'client', 'server', 'ctl', 'testing']);
 await embedCronParser();
 await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
 await writeFenceSql();
-await assembleClientPackage();
 await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
   ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
   ...(await bundleCommand('dist/ctl/main.js', 'dist/ctl/quoratectl.cjs')),
   ...(await buildConsole()),
 ];
+// The CommonJS build and the bundles above are made from the separate modules.
+await mergeClientModules();
+await assembleClientPackage();
 await writeFile(join(root, 'dist/licenses.txt'), await licensesOf([...new Set(bundled)].toSorted()));
 
 async function cleanWorkspaces(): Promise<void> {

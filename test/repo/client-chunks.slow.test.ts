@@ -1,0 +1,100 @@
+/** Tests the ES modules of the built client, most of which scripts/client-chunks.ts has merged into chunks. */
+import { execFileSync } from 'node:child_process';
+import { readdir } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { build, type BuildOptions } from 'esbuild';
+import { describe, expect, it } from 'vitest';
+import * as sources from '../../client/index.js';
+
+const root = resolve(import.meta.dirname, '../..');
+const clientPackage = join(root, 'client/dist/package');
+/** Each file adds to the time until the first lock. */
+const LOADED_FILES_MAX = 80;
+const BUNDLE = { bundle: true, platform: 'node', format: 'esm', write: false, metafile: true } satisfies BuildOptions;
+
+function run(program: string): string {
+  return execFileSync(process.execPath, ['--input-type=module'], {
+    cwd: root,
+    input: program,
+    encoding: 'utf8',
+  }).trim();
+}
+
+/** Returns the files and packages that Node.js loads for a module of the client. */
+async function loadedBy(module: string): Promise<readonly string[]> {
+  const entry = `dist/client/${module}`;
+  const { metafile } = await build({ ...BUNDLE, absWorkingDir: root, entryPoints: [entry], packages: 'external' });
+  const loaded = new Set([entry]);
+  for (const file of loaded) {
+    for (const { kind, path } of metafile.inputs[file]?.imports ?? [])
+      if (kind === 'import-statement') loaded.add(path);
+  }
+  return [...loaded];
+}
+
+describe('the built client', () => {
+  it('has the exports of the sources', () => {
+    const names = run(`console.log(Object.keys(await import('quorate')).join())`);
+    expect(names.split(',')).toEqual(Object.keys(sources).toSorted());
+  });
+
+  it(`loads at most ${LOADED_FILES_MAX} of its files, and does not import node:http`, async () => {
+    const loaded = await loadedBy('index.js');
+    expect(loaded).toContain('@grpc/grpc-js');
+    expect(loaded.filter((file) => file.startsWith('dist/')).length).toBeLessThanOrEqual(LOADED_FILES_MAX);
+    expect(loaded).not.toContain('node:http');
+  });
+
+  it.each(['integrations/fence/index.js', 'integrations/otel/index.js', 'cron-index.js'])(
+    'does not load gRPC for %s',
+    async (module) => {
+      expect(await loadedBy(module)).not.toContain('@grpc/grpc-js');
+    },
+  );
+
+  it('keeps the name of each function and class in a chunk', async () => {
+    const chunks = (await loadedBy('index.js')).filter((file) => file.includes('/chunk-'));
+    // Each chunk is evaluated with a further line, which prints the names of its renamed functions and classes.
+    const program = `
+      import { readFileSync } from 'node:fs';
+      for (const chunk of ${JSON.stringify(chunks)}) {
+        const url = new URL(chunk, import.meta.url);
+        const resolve = (path) => (path.startsWith('.') ? new URL(path, url) : import.meta.resolve(path));
+        const code = readFileSync(url, 'utf8').replace(/(?<=^import (?:.* from )?')[^']*/gm, resolve);
+        const checks = (code.match(/\\b[A-Za-z]\\w*\\$\\d+/g) ?? []).map(
+          (id) => 'if (typeof ID === "function") console.log(ID.name);'.replaceAll('ID', () => id));
+        await import('data:text/javascript,' + encodeURIComponent(code + '\\n' + checks.join('')));
+      }`;
+    const names = run(program);
+    expect(names).not.toBe('');
+    expect(names).not.toContain('$');
+  });
+
+  it.each([
+    { name: 'quorate', folder: root },
+    { name: '@quorate/client', folder: clientPackage },
+  ])('has every file and export that a module of $name imports', async ({ folder }) => {
+    const files = await readdir(join(folder, 'dist'), { recursive: true });
+    const modules = files.filter((file) => /^(client|common|server|ctl|testing)\/.*\.js$/.test(file));
+    const contents = modules.map((file) => `import('./dist/${file}');`).join('\n');
+    const { errors, warnings } = await build({
+      ...BUNDLE,
+      stdin: { contents, resolveDir: folder },
+      packages: 'external',
+    });
+    expect([...errors, ...warnings]).toEqual([]);
+  });
+});
+
+// gRPC is CommonJS, so it fails at the start of an ES module bundle that does not define `require`.
+it('an ES module bundle of the helpers of @quorate/client has no gRPC, and runs', async () => {
+  const needGrpc = new Set(['Client', 'connect', 'createAdmin', 'createClient', 'GrpcTransport']);
+  const helpers = Object.keys(sources)
+    .filter((name) => !needGrpc.has(name))
+    .join();
+  const contents = `import { ${helpers} } from './dist/client/index.js'; console.log([${helpers}].every(Boolean));`;
+  const { outputFiles } = await build({ ...BUNDLE, stdin: { contents, resolveDir: clientPackage } });
+  const bundle = outputFiles[0]?.text ?? '';
+  expect(bundle.includes('node_modules/@grpc/grpc-js')).toBe(false);
+  expect(run(bundle)).toBe('true');
+});
