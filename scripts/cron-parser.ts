@@ -37,4 +37,6 @@ export async function embedCronParser(): Promise<void> {
     banner: { js: `/*! The rule parser of node-cron.\n\n${license.trim()}\n*/` },
     plugins: [dropScheduler],
   });
+  const embedded = await readFile(join(root, MODULE), 'utf8');
+  if (embedded.includes('import.meta')) throw new Error(`${MODULE} uses import.meta: adapt dropScheduler to node-cron`);
 }
