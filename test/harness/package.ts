@@ -50,7 +50,16 @@ async function packFolder(source: string, destination: string): Promise<string> 
 export async function installPackage(source: string, project: string, env: NodeJS.ProcessEnv = {}): Promise<void> {
   await mkdir(project, { recursive: true });
   await writeFile(join(project, 'package.json'), '{ "type": "module" }');
-  const args = ['install', '--no-audit', '--no-fund', source];
+  await addPackages([source], project, env);
+}
+
+/** Installs further packages into an existing project. */
+export async function addPackages(
+  sources: readonly string[],
+  project: string,
+  env: NodeJS.ProcessEnv = {},
+): Promise<void> {
+  const args = ['install', '--no-audit', '--no-fund', '--save-exact', ...sources];
   await run('npm', args, { cwd: project, env: { ...npmEnvironment(), ...preferNpmCache, ...env } });
 }
 

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { useMembers } from '../../../harness/etcd.js';
-import { installPackage, npmEnvironment, pack, packClient, preferNpmCache } from '../../../harness/package.js';
+import { addPackages, installPackage, pack, packClient } from '../../../harness/package.js';
 import { freePort } from '../../../harness/ports.js';
 import { startProcess } from '../../../harness/process.js';
 import { needsNightly } from '../../../harness/requirements.js';
@@ -44,11 +44,6 @@ describe.each([
     await writeFile(join(project, path), code);
   }
 
-  async function install(packages: readonly string[]): Promise<void> {
-    const env = { ...npmEnvironment(), ...preferNpmCache };
-    await run('npm', ['install', '--no-audit', '--no-fund', '--save-exact', ...packages], { cwd: project, env });
-  }
-
   async function expectToRun(bundle: string): Promise<void> {
     expect(await run(process.execPath, [bundle])).toEqual({ stdout: `${RESULT}\n`, stderr: '' });
   }
@@ -78,14 +73,14 @@ describe.each([
   });
 
   it.runIf(needsNightly())('runs as a bundle of webpack, which reports no warning', async () => {
-    await install(WEBPACK_PACKAGES);
+    await addPackages(WEBPACK_PACKAGES, project);
     const args = ['./app.js', '--target=node', '--mode=production', '--fail-on-warnings', `--output-path=${output}`];
     await run(join(project, 'node_modules/.bin/webpack'), args, { cwd: project });
     await expectToRun(join(output, 'main.js'));
   });
 
   it.runIf(needsNightly())('runs in a route of Next.js, whose Turbopack reports no warning', async () => {
-    await install(NEXT_PACKAGES);
+    await addPackages(NEXT_PACKAGES, project);
     await write('next.config.js', `export default { ${NO_UPGRADE_CHECK} };`);
     await write(
       'app/work/route.js',

@@ -1,14 +1,14 @@
 /** Tests the current major version of NestJS, from the registry. The checkout has the oldest supported version. */
 import { execFile } from 'node:child_process';
-import { copyFile, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { requirePeer, useMembers } from '../../../harness/etcd.js';
-import { installPackage, npmEnvironment, pack, preferNpmCache } from '../../../harness/package.js';
+import { addPackages, installPackage, pack } from '../../../harness/package.js';
 import { startProcess } from '../../../harness/process.js';
-import { blocksOf, untilPrinted } from './programs.js';
+import { blocksOf, compile, untilPrinted } from './programs.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
@@ -24,31 +24,12 @@ describe.runIf(requirePeer('quorate'))(`NestJS ${VERSION}`, () => {
     project = await mkdtemp(join(tmpdir(), 'quorate-nestjs-'));
     await installPackage(await pack(project), project);
     const packages = [...NESTJS.map((name) => `${name}@${VERSION}`), 'reflect-metadata@0.2.2', 'rxjs@7.8.2'];
-    const env = { ...npmEnvironment(), ...preferNpmCache };
-    await run('npm', ['install', '--no-audit', '--no-fund', ...packages], { cwd: project, env });
+    await addPackages(packages, project);
 
-    await symlink(join(root, 'node_modules/@types'), join(project, 'types'));
     await copyFile(join(root, 'examples/nestjs-app.ts'), join(project, 'app.cts'));
     const [guide = ''] = blocksOf('nestjs', 'frameworks');
     await writeFile(join(project, 'guide.ts'), guide.replaceAll('127.0.0.1:2379', endpoint()));
-    const compilerOptions = {
-      module: 'nodenext',
-      target: 'es2023',
-      typeRoots: ['types'],
-      types: ['node'],
-      strict: true,
-      skipLibCheck: true,
-      experimentalDecorators: true,
-      emitDecoratorMetadata: true,
-    };
-    await writeFile(
-      join(project, 'tsconfig.json'),
-      JSON.stringify({ compilerOptions, files: ['app.cts', 'guide.ts'] }),
-    );
-    const compiled = await run(join(root, 'node_modules/.bin/tsc'), [], { cwd: project }).catch(
-      (error: { stdout: string }) => error,
-    );
-    expect(compiled.stdout).toBe('');
+    expect(await compile(project)).toBe('');
   }, 600_000);
 
   afterAll(() => rm(project, { recursive: true }));

@@ -13,7 +13,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { type Client, createClient } from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { type MemberSpec, planMembers, requirePeer, startMember } from '../../../harness/etcd.js';
-import { installPackage, npmEnvironment, pack, preferNpmCache } from '../../../harness/package.js';
+import { addPackages, installPackage, pack } from '../../../harness/package.js';
 import { freePort } from '../../../harness/ports.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
 import { needsNightly } from '../../../harness/requirements.js';
@@ -99,8 +99,7 @@ describe.runIf(needsNightly() && requirePeer('quorate'))('the Next.js applicatio
     members = await planMembers(3, await mkdtemp(join(project, '.cluster-')));
     endpoints = members.map(({ endpoint }) => endpoint).join();
     await installPackage(await pack(project), project);
-    const env = { ...npmEnvironment(), ...preferNpmCache };
-    await run('npm', ['install', '--no-audit', '--no-fund', '--save-exact', ...NEXT_PACKAGES], { cwd: project, env });
+    await addPackages(NEXT_PACKAGES, project);
     for (const [path, code] of nextjsFiles()) {
       await write(path, code.replace(JOB, SLOW_JOB).replace('serverExternalPackages', `${NO_UPGRADE_CHECK}, $&`));
     }

@@ -14,7 +14,7 @@ import { pack, unpackPackage } from '../../../harness/package.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
 import { firstSeed, isNightly } from '../../../harness/seed.js';
 import { needsNightly } from '../../../harness/requirements.js';
-import { blocksOf, nextjsFiles, OTHER_GUIDE, outputOf, untilPrinted, untilReady } from './programs.js';
+import { blocksOf, compile, nextjsFiles, OTHER_GUIDE, outputOf, untilPrinted, untilReady } from './programs.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
@@ -97,20 +97,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     await copyFile(join(root, 'examples/nestjs-app.ts'), join(project, 'nestjs-app.cts'));
     await copyFile(join(root, 'examples/fastify-app.ts'), join(project, 'fastify-app.ts'));
     for (const guide of ['nestjs', 'fastify']) await write(`${guide}-guide.ts`, blocksOf(guide, 'frameworks')[0]);
-    const compilerOptions = {
-      module: 'nodenext',
-      target: 'es2023',
-      types: ['node'],
-      strict: true,
-      skipLibCheck: true,
-      experimentalDecorators: true,
-      emitDecoratorMetadata: true,
-    };
-    await write('tsconfig.json', JSON.stringify({ compilerOptions, include: ['*.ts', '*.cts'] }));
-    const compiled = await run(join(root, 'node_modules/.bin/tsc'), [], { cwd: project }).catch(
-      (error: { stdout: string }) => error,
-    );
-    expect(compiled.stdout).toBe('');
+    expect(await compile(project)).toBe('');
   }, 600_000);
 
   /** Kills an instance KILLS times, with SIGKILL and SIGTERM in turn, and then checks the logs. */

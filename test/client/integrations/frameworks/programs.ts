@@ -1,5 +1,9 @@
-/** Reads the programs of the framework guides, and observes their processes. */
+/** Reads and compiles the programs of the framework guides, and observes their processes. */
+import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
 import { settleTimeoutMs, until } from '../../../harness/cluster.js';
 import type { RunningProcess } from '../../../harness/process.js';
 
@@ -20,6 +24,25 @@ export function blocksOf(guide: string, marker: string): readonly string[] {
 /** Returns the files of the guide's Next.js application by path. The first line of each block names its file. */
 export function nextjsFiles(): ReadonlyMap<string, string> {
   return new Map(blocksOf(OTHER_GUIDE, 'nextjs').map((code) => [code.slice('// '.length, code.indexOf('\n')), code]));
+}
+
+/** Compiles the TypeScript files of a project with the decorators that NestJS needs. Returns the compiler's errors. */
+export async function compile(project: string): Promise<string> {
+  const packages = resolve(import.meta.dirname, '../../../../node_modules');
+  const compilerOptions = {
+    module: 'nodenext',
+    target: 'es2023',
+    typeRoots: [join(packages, '@types')],
+    types: ['node'],
+    strict: true,
+    skipLibCheck: true,
+    experimentalDecorators: true,
+    emitDecoratorMetadata: true,
+  };
+  await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.ts', '*.cts'] }));
+  const compiling = promisify(execFile)(join(packages, '.bin/tsc'), [], { cwd: project });
+  const { stdout } = await compiling.catch((error: { stdout: string }) => error);
+  return stdout;
 }
 
 export const outputOf = ({ logFile }: RunningProcess): string => readFileSync(logFile, 'utf8');

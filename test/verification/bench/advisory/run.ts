@@ -1,5 +1,6 @@
 /** The `advisory` benchmark: Quorate's locks and PostgreSQL's advisory locks protect the same rows of one database. */
 import { postgresFenceSql } from '../../../../client/integrations/fence/postgres-functions.js';
+import { markdownTable } from '../../../../scripts/markdown-table.js';
 import { startDatabase } from '../../../client/integrations/fence/databases.js';
 import type { Schedule } from '../compare.js';
 import type { Contender } from '../contender.js';
@@ -81,9 +82,5 @@ function rejectionOf(signal: AbortSignal): Promise<never> {
 function markdownOf(rows: readonly Row[]): string {
   const header = ['Measurement', ...FORMS.map((form) => COLUMN_TITLES[form])];
   const body = rows.map(({ title, cells }) => [title, ...FORMS.map((form) => cells[form] ?? '')]);
-  const widths = header.map((title, column) => Math.max(title.length, ...body.map((row) => row[column]?.length ?? 0)));
-  const rule = widths.map((width) => '-'.repeat(width));
-  return [header, rule, ...body]
-    .map((row) => `| ${row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join(' | ')} |`)
-    .join('\n');
+  return markdownTable(header, body).trimEnd();
 }

@@ -1,4 +1,4 @@
-/** What the parts of the `advisory` benchmark share: the servers, the table of accounts, and the form of a result. */
+/** The servers, the table of accounts and the result type of the `advisory` benchmark. */
 import type { Pool } from 'pg';
 import { spreadOf } from '../../../integration/e2e/figures.js';
 import type { Contender } from '../contender.js';
