@@ -43,7 +43,7 @@ export async function readFailingElections(admin: Admin, namespace = ''): Promis
 
 /** Describes the failures of an election. */
 export function failuresText({ count, client, error }: StuckWork): string {
-  return `the last ${count} terms ended with an error, most recently${client && ` on ${client}`}: ${error}`;
+  return `${count} recent terms ended with an error, most recently${client && ` on ${client}`}: ${error}`;
 }
 
 async function read(admin: Admin, request: Partial<StuckRequest>, options: Options): Promise<StuckReport> {

@@ -25,7 +25,7 @@ describe.runIf(requirePeer('quorate'))('an election whose terms end with an erro
     expect((await ctl('elections', 'ls')).output).not.toContain('indexer');
     await clock.advance(17_100);
     const name = 'shop/election/indexer';
-    const text = 'the last 5 terms ended with an error, most recently on app: disk full';
+    const text = '5 recent terms ended with an error, most recently on app: disk full';
     expect(await findings()).toMatchObject([
       { code: 'election-failing', what: expect.stringContaining(text), subjects: [{ kind: 'lock', name }] },
     ]);

@@ -42,7 +42,7 @@ it.runIf(requirePeer('quorate'))(
       const pages = await Promise.all(members.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
       return members.filter((_, place) => pages[place]?.includes('stuck_items{problem="election-failing"} 3\n'));
     };
-    const text = 'the last 3 terms ended with an error, most recently on client-c: disk full';
+    const text = '3 recent terms ended with an error, most recently on client-c: disk full';
     const expectReported = async (): Promise<void> => {
       await expect.poll(reporters, PATIENCE).toHaveLength(1);
       for (const { url } of members) {
