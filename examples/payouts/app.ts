@@ -18,6 +18,7 @@ const { payOut } = startPayouts(client, openPool(), transfer);
 
 async function handle(route: string): Promise<number> {
   if (route === 'GET /ready') return isReady(client) ? 200 : 503;
+  if (route === 'GET /live') return client.state === 'connected' && client.stats().abandonedCallbacks ? 503 : 200;
   const seller = /^POST \/sellers\/(\w{1,64})\/payout$/.exec(route)?.[1];
   if (seller === undefined) return 404;
   try {
@@ -35,7 +36,8 @@ const server = createServer(async (request, response) => {
   response.end();
 }).listen(Number(process.env.PORT ?? 3000), process.env.HOST ?? '127.0.0.1');
 
-await new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
-await Promise.race([once(server.close(), 'close'), sleep(4_000)]); // running requests still need the client
-await client.close({ timeout: 4_000 });
-process.exit();
+void new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve)).then(async () => {
+  await Promise.race([once(server.close(), 'close'), sleep(4_000)]); // running requests still need the client
+  await client.close({ timeout: 4_000 });
+  process.exit();
+});

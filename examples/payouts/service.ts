@@ -50,7 +50,8 @@ export function startPayouts(client: Client, pool: Pool, transfer: Transfer) {
 
   const election = client.election('payouts');
   election.lead(payDueSellers, { ...TAKEOVER, restart: true }).catch((error) => {
-    if (!isQuorateError(error, 'CLOSED')) throw error;
+    const isShutdown = isQuorateError(error, 'CLOSED') || isQuorateError(error, 'TERM_OVERRUN');
+    if (!isShutdown) throw error;
   });
   return { payOut };
 }

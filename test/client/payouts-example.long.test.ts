@@ -4,11 +4,15 @@ import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { build } from 'esbuild';
 import type { Pool } from 'pg';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { startPayouts } from '../../examples/payouts/service.js';
 import { linkCommands, pack, unpackPackage } from '../harness/package.js';
 import { freePorts } from '../harness/ports.js';
+import { startProcess } from '../harness/process.js';
 import { type Shell, startShell } from '../harness/shell.js';
+import { never, startWithClients } from './fixture.js';
 import { requireDatabase, useDatabase } from './integrations/fence/databases.js';
 import { openPool } from './integrations/fence/postgres-register.js';
 import { blocksOf as guideBlocks } from './integrations/frameworks/programs.js';
@@ -63,6 +67,21 @@ it('the shutdown guide shows the shutdown of the payouts example', async () => {
   );
 });
 
+it('the payouts example shuts down without an unhandled rejection just after its leader has stalled', async () => {
+  const { cluster, client } = await startWithClients();
+  const onRejection = vi.fn();
+  process.on('unhandledRejection', onRejection);
+  onTestFinished(() => void process.off('unhandledRejection', onRejection));
+  // The example has the types of the built package, and the client those of the sources.
+  startPayouts(client as never, { query: never } as unknown as Pool, never);
+  await cluster.advance(17_000);
+  expect(client.stats().abandonedCallbacks).toBe(1);
+  await cluster.advanceUntil(client.close({ timeout: 4_000 }));
+  await cluster.advance(10_000);
+  await new Promise(setImmediate); // Node.js reports rejections between turns of the event loop
+  expect(onRejection).not.toHaveBeenCalled();
+});
+
 describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
   const postgres = useDatabase('postgres');
   let project: string;
@@ -103,6 +122,7 @@ describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
     await shell.run(script('NAME=a'));
     await shell.run('until quoratectl elections ls | grep -q payouts; do sleep 0.1; done');
     await expect.poll(() => statusOf('http://127.0.0.1:3001/ready')).toBe(200);
+    expect(await statusOf('http://127.0.0.1:3001/live')).toBe(200);
     await shell.run(withFreePorts('until (: > /dev/tcp/127.0.0.1/4000); do sleep 0.1; done'));
     expect(await shell.run(script('alice'))).toContain('204 No Content');
     expect(await balanceOf('alice')).toBe(0);
@@ -144,6 +164,23 @@ describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
     await expect.poll(() => logOf('bank')).toContain('dave');
     await shell.run(script('kill $bank'));
     expect((await running).status).toBe(204);
+  });
+
+  it('runs as a bundle with the defaults of esbuild, and exits with 0 on SIGINT', async () => {
+    const outfile = join(project, 'app.cjs');
+    await build({ entryPoints: [join(project, 'app.ts')], bundle: true, platform: 'node', outfile });
+    const port = await freePorts(2);
+    const app = await startProcess({
+      command: process.execPath,
+      args: [outfile],
+      logFile: join(project, 'bundle.log'),
+      env: { PORT: String(port), QUORATE_ENDPOINTS: `127.0.0.1:${port + 1}` },
+    });
+    onTestFinished(() => app.signal('SIGKILL'));
+    // No member is running, which must not fail the liveness probe.
+    await expect.poll(() => statusOf(`http://127.0.0.1:${port}/live`)).toBe(200);
+    app.signal('SIGINT');
+    expect(await app.exited).toMatchObject({ code: 0 });
   });
 
   it('passes its failover test', async () => {
