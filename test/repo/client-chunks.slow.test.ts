@@ -38,11 +38,10 @@ describe('the built client', () => {
     expect(names.split(',')).toEqual(Object.keys(sources).toSorted());
   });
 
-  it(`loads at most ${LOADED_FILES_MAX} of its files, and does not import node:http`, async () => {
+  it(`loads at most ${LOADED_FILES_MAX} of its files`, async () => {
     const loaded = await loadedBy('index.js');
     expect(loaded).toContain('@grpc/grpc-js');
     expect(loaded.filter((file) => file.startsWith('dist/')).length).toBeLessThanOrEqual(LOADED_FILES_MAX);
-    expect(loaded).not.toContain('node:http');
   });
 
   it.each(['integrations/fence/index.js', 'integrations/otel/index.js', 'cron-index.js'])(
@@ -51,6 +50,11 @@ describe('the built client', () => {
       expect(await loadedBy(module)).not.toContain('@grpc/grpc-js');
     },
   );
+
+  // A later import would get the `request` function of a mock library such as nock, which breaks the option `proxy`.
+  it('imports node:http at startup', async () => {
+    expect(await loadedBy('index.js')).toContain('node:http');
+  });
 
   it('keeps the name of each function and class in a chunk', async () => {
     const chunks = (await loadedBy('index.js')).filter((file) => file.includes('/chunk-'));
