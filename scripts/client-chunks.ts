@@ -31,7 +31,7 @@ export async function mergeClientModules(): Promise<void> {
   const importedElsewhere = new Set(
     [...graph].flatMap(([importer, imports]) => (modules.has(importer) ? [] : imports)),
   );
-  // For a merged module, Rollup writes a file that forwards to its chunk. All entry points thus share each class.
+  // A merged module that is imported elsewhere gets a file that forwards to its chunk, so each class exists once.
   const files = [...modules].filter((module) => !chunkOf.has(module) || importedElsewhere.has(module));
 
   const bundle = await rollup({
@@ -74,7 +74,7 @@ function assignChunks(modules: Iterable<string>, roots: readonly string[], graph
   );
 }
 
-/** Rollup renames `probe` to `probe$1` if a chunk has that name twice. Stack traces show the property `name`. */
+/** Restores the `name`, which stack traces show, of a function that Rollup has renamed from `probe` to `probe$1`. */
 const keepFunctionNames: Plugin = {
   name: 'keep function names',
   renderChunk(code) {
@@ -84,7 +84,7 @@ const keepFunctionNames: Plugin = {
   },
 };
 
-/** In a forwarding file, Rollup repeats the imports of the chunk without names. esbuild warns of such imports. */
+/** In a forwarding file, Rollup repeats the imports of the chunk as side-effect imports, of which esbuild warns. */
 const dropBareImports: Plugin = {
   name: 'drop bare imports',
   renderChunk: (code, { moduleIds }) => (moduleIds.length === 0 ? code.replaceAll(/^import '.*';\n?/gm, '') : null),

@@ -21,7 +21,7 @@ import type { Command } from './command.js';
 import { forceRelease, queuesInUse, queueText, showEtcdQueue } from './locks.js';
 import { warnOfConflict, warnOfFullName } from './name-warnings.js';
 
-/** An election, with its failures if its last terms ended with an error. */
+/** An election, with its failures if its recent terms ended with an error. */
 type Election = Queue & { readonly failing?: StuckWork | undefined };
 
 /** Returns the failing elections. They have no candidates while all of those wait in their backoff. */

@@ -32,7 +32,7 @@ export function readStuckWork(admin: Admin, feed = '', options: Options = {}): P
   return read(admin, { feed: Buffer.from(feed) }, options);
 }
 
-/** Returns the elections of a namespace whose last terms ended with an error. Older members report none. */
+/** Returns the elections of a namespace whose recent terms ended with an error. Older members report none. */
 export async function readFailingElections(admin: Admin, namespace = ''): Promise<readonly StuckWork[]> {
   // An older member runs all its checks for this request, and limits how many of them run at a time.
   const report = await read(admin, { electionsOnly: true }, {}).catch(ignore('TOO_MANY_REQUESTS'));

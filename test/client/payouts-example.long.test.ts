@@ -69,7 +69,7 @@ it('the shutdown guide shows the shutdown of the payouts example', async () => {
 
 it('the payouts example shuts down without an unhandled rejection just after its leader has stalled', async () => {
   const { cluster, client } = await startWithClients();
-  const onRejection = vi.fn();
+  const onRejection = vi.fn<() => void>();
   process.on('unhandledRejection', onRejection);
   onTestFinished(() => void process.off('unhandledRejection', onRejection));
   // The example has the types of the built package, and the client those of the sources.
