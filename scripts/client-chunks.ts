@@ -11,7 +11,6 @@ import { clientEntryPoints } from './entry-points.js';
 const dist = join(import.meta.dirname, '../dist');
 const MAIN = 'client/index.js';
 const MERGED_FOLDERS = /^(client|common)\//;
-const GRPC = '@grpc/grpc-js';
 const FIXED_PATHS = [
   // `quorate/testing` finds the name of this file in stack traces.
   'client/api/when-held.js',
@@ -63,9 +62,7 @@ function assignChunks(modules: Iterable<string>, roots: readonly string[], graph
   for (const module of modules) {
     if (roots.includes(module)) continue;
     const isNeededByRoot = reachedByRoot.map((reached) => reached.has(module));
-    // A bundler keeps all of gRPC if it keeps any part of a file that imports gRPC.
-    const needsGrpc = reachedFrom(module, graph).has(GRPC);
-    const key = JSON.stringify([topFolderOf(module), isNeededByRoot, needsGrpc]);
+    const key = JSON.stringify([topFolderOf(module), isNeededByRoot]);
     groups.set(key, [...(groups.get(key) ?? []), module]);
   }
   const chunks = [...groups.values()].filter((group) => group.length > 1);
