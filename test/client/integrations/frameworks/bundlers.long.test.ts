@@ -15,7 +15,8 @@ import { needsNightly } from '../../../harness/requirements.js';
 import { NEXT, NEXT_PACKAGES, NO_TELEMETRY, NO_UPGRADE_CHECK, untilPrinted } from './programs.js';
 
 const run = promisify(execFile);
-const WEBPACK_PACKAGES = ['webpack@5.114.5', 'webpack-cli@6.0.1'];
+/** The minifier of webpack 5.114.5 generates wrong code for grpc-js. */
+const WEBPACK_PACKAGES = ['webpack@5.114.4', 'webpack-cli@6.0.1'];
 const RESULT = 'locked scheduled';
 
 const workOf = (name: string, endpoint: string): string => `
