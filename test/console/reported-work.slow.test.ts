@@ -102,7 +102,9 @@ describe.runIf(requirePeer('quorate'))('an election whose terms end with an erro
     const job = { decorator: '@LeaderOnly', name: 'indexer', method: 'Jobs.index', options: {}, call: fail } as const;
     inBackground(campaign(await client('app'), job, silentLogger, new AbortController().signal));
     await clock.advance(20_000);
-    expect(await findings()).toMatchObject([{ code: 'election-failing', what: expect.stringContaining('5 recent terms') }]);
+    expect(await findings()).toMatchObject([
+      { code: 'election-failing', what: expect.stringContaining('5 recent terms') },
+    ]);
   });
 
   it('stays reported while each term fails after 40 s', async () => {

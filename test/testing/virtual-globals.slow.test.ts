@@ -214,7 +214,8 @@ describe('virtual clocks and random numbers', () => {
       now?.zonedDateTimeISO('UTC'),
       now?.plainDateISO('UTC'),
     ];
-    const times = (await inInstance(await start(), read)).map((time) => time?.toString().slice(0, 16));
+    const cluster = await startCluster({ virtualGlobals: true, startsAt: new Date('2020-01-01T00:00Z') });
+    const times = (await inInstance(cluster, read)).map((time) => time?.toString().slice(0, 16));
     const virtual = ['2020-01-01T00:00', '2020-01-01T09:00', '2020-01-01T00:00', '2020-01-01'];
     expect(times).toEqual(virtual.map((time) => now && time));
   });

@@ -69,16 +69,17 @@ it('the JSON gateway can encode every response message type', () => {
 
 /** A streaming gateway call that records each response chunk. */
 class StreamingCall {
-  readonly chunks: string[] = [];
+  readonly #received: Buffer[] = [];
   readonly #outgoing: ClientRequest;
   readonly response: Promise<IncomingMessage>;
 
   constructor(path: string, headers = {}) {
     this.#outgoing = request(member.url + path, { method: 'POST', agent: false, headers });
     this.#outgoing.on('error', () => undefined);
+    this.#outgoing.on('socket', (socket) => socket.on('data', (bytes: Buffer) => this.#received.push(bytes)));
     this.response = once(this.#outgoing, 'response').then(([response]: unknown[]) => {
       const incoming = response as IncomingMessage;
-      incoming.on('data', (chunk: Buffer) => this.chunks.push(chunk.toString()));
+      incoming.resume();
       incoming.on('error', () => undefined);
       return incoming;
     });
@@ -98,6 +99,12 @@ class StreamingCall {
 
   disconnect(): void {
     this.#outgoing.destroy();
+  }
+
+  /** The complete HTTP chunks on the socket. The `data` events of Node.js 26.15 merge chunks that arrive together. */
+  get chunks(): readonly string[] {
+    const text = Buffer.concat(this.#received).toString();
+    return text.match(/(?<=\r\n[\da-f]+\r\n)[^\r]+(?=\r\n)/g) ?? [];
   }
 
   get results(): readonly unknown[] {

@@ -447,6 +447,8 @@ describe('the gRPC server with a misbehaving client', () => {
     const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
     stream.on('error', () => undefined);
     stream.write(Buffer.from([0, 0, 0, 1, 0, 0x0a]));
+    // Node.js 26.15 emits `close` only for a stream that is being read.
+    stream.resume();
     stream.close();
     await once(stream, 'close');
     session.destroy();
