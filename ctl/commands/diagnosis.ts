@@ -13,7 +13,7 @@ import { countWarnings, type Finding, type Level } from '../inspect/doctor/findi
 import { collectClusterView, type ExtraCheck } from '../inspect/doctor/collect.js';
 import { UNDIALABLE } from '../inspect/doctor/quorum.js';
 import { retentionText } from '../inspect/doctor/space.js';
-import { mergeEvents } from '../inspect/events.js';
+import { eventText, mergeEvents } from '../inspect/events.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Output } from '../output/output.js';
@@ -122,8 +122,8 @@ function evidence(view: ClusterView): string {
   const happened = all
     .filter((event) => !isFrequent(event.kind) || newest.get(event.kind) === event)
     .slice(-LAST_EVENTS);
-  const events = happened.map(({ wallTimeMs, members: seenBy, text }) =>
-    oneLine(`${new Date(wallTimeMs).toISOString()} ${seenBy.toSorted().join()}: ${text}`),
+  const events = happened.map((event) =>
+    oneLine(`${new Date(event.wallTimeMs).toISOString()} ${event.members.toSorted().join()}: ${eventText(event)}`),
   );
   return [
     `Member status at ${new Date(collectedAt).toISOString()}:`,

@@ -152,6 +152,7 @@ describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
     await shell.run(script('/hang'));
     await expect.poll(() => balanceOf('carol')).toBe(0);
     await expectOutput('quoratectl doctor', shown('stalled in the last'));
+    expect(await shell.run(script('quoratectl doctor'))).toMatch(/its lease expired: .*, client "a"/);
     const overview = await consoleOverview();
     for (const text of ['stalled', 'Locks lost', 'seller/bob', 'seller/carol']) expect(overview).toContain(text);
     expect(await shell.run(script('cat bank.log'))).toBe(shown('alice|0'));

@@ -47,6 +47,18 @@ it('quoratectl doctor prints an event once, and keeps the events of each member 
   expect(JSON.parse(output).members).toMatchObject(Array(3).fill({ events: [{ kind: 'leader-known' }] }));
 });
 
+it('quoratectl doctor names the last lost lock and its holder', async () => {
+  const events = ['"mutex/first", client "a"', '"mutex/last", client "b"'].map((names, place) => ({
+    agoMs: (2 - place) * MINUTE_MS,
+    kind: 'grant-expired',
+    text: 'a lease expired',
+    names,
+  }));
+  members = await FakeMembers.start(three({ a: { events } }));
+  const { output } = await runCtl(['doctor'], { environment: { QUORATE_ENDPOINTS: members.addresses[0] ?? '' } });
+  expect(output.match(/a lease expired.*/g)).toEqual(['a lease expired: "mutex/last", client "b"']);
+});
+
 it('quoratectl doctor reports the stuck work that the leader knows, as the alerts do', async () => {
   const stuck = [{ code: 'partitions-unowned', name: Buffer.from('orders'), count: 4 }];
   members = await FakeMembers.start(three({ a: { stuck }, b: { look: { appliedIndex: 901n } } }));

@@ -30,7 +30,12 @@ export interface FakeMember {
   /** Further overrides that apply from the second `Look` call on. */
   readonly later?: Parameters<typeof LookResponse.fromPartial>[0];
   readonly status?: Parameters<typeof StatusResponse.fromPartial>[0];
-  readonly events?: readonly { readonly agoMs: number; readonly kind: string; readonly text: string }[];
+  readonly events?: readonly {
+    readonly agoMs: number;
+    readonly kind: string;
+    readonly text: string;
+    readonly names?: string;
+  }[];
   /** The lock queues that this member reports. */
   readonly queues?: readonly Parameters<typeof GrantQueue.fromPartial>[0][];
   readonly stuck?: readonly Partial<StuckWork>[];
@@ -217,12 +222,11 @@ function lookOf(fake: FakeMember, fakes: readonly FakeMember[], header: LookResp
 function eventsOf({
   events = [{ agoMs: 4 * HOUR_MS, kind: 'leader-known', text: 'a leads in term 3' }],
 }: FakeMember): ClusterEvent[] {
-  return events.map(({ agoMs, kind, text }, place) =>
+  return events.map(({ agoMs, ...event }, place) =>
     ClusterEvent.fromPartial({
       number: BigInt(place + 1),
       wallTimeMs: BigInt(Date.now() - agoMs - SLACK_MS),
-      kind,
-      text,
+      ...event,
     }),
   );
 }
