@@ -17,6 +17,12 @@ const FIXED_PATHS = [
   // This module starts the thread from the renewer.js in its own folder.
   'client/calls/renewer/worker-keeper.js',
 ];
+/** `@LeaderOnly`, `@ClusterCron` and `currentLock` import these modules. In a chunk, they would add gRPC to a bundle. */
+const DECORATOR_IMPORTS = [
+  'client/api/call-context.js',
+  'client/recipes/cron/spec.js',
+  'client/recipes/locks/grant-values.js',
+];
 
 /** The static imports of each module. A module is a path in dist/, or the name of a package. */
 type ImportGraph = ReadonlyMap<string, readonly string[]>;
@@ -25,7 +31,7 @@ export async function mergeClientModules(): Promise<void> {
   const graph = await readImportGraph();
   const modules = new Set([...reachedFrom(MAIN, graph)].filter((module) => MERGED_FOLDERS.test(module)));
   const entryPoints = clientEntryPoints.map(({ module }) => `${module}.js`);
-  const roots = [...entryPoints, ...(graph.get(MAIN) ?? []), ...FIXED_PATHS];
+  const roots = [...entryPoints, ...(graph.get(MAIN) ?? []), ...FIXED_PATHS, ...DECORATOR_IMPORTS];
   const chunkOf = assignChunks(modules, roots, graph);
   const importedElsewhere = new Set(
     [...graph].flatMap(([importer, imports]) => (modules.has(importer) ? [] : imports)),

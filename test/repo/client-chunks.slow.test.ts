@@ -102,3 +102,26 @@ it('an ES module bundle of the helpers of @quorate/client has no gRPC, and runs'
   expect(bundle.includes('node_modules/@grpc/grpc-js')).toBe(false);
   expect(run(bundle)).toBe('true');
 });
+
+it.each([
+  { module: 'cron-index.js', needGrpc: [] },
+  { module: 'integrations/fastify/index.js', needGrpc: ['fastifyQuorate'] },
+  { module: 'integrations/fence/index.js', needGrpc: [] },
+  { module: 'integrations/nestjs/index.js', needGrpc: ['QuorateModule', 'WithLock'] },
+  { module: 'integrations/otel/index.js', needGrpc: [] },
+  { module: 'integrations/rate-limit/index.js', needGrpc: [] },
+])('a bundle of one export of $module has gRPC only for $needGrpc', async ({ module, needGrpc }) => {
+  async function bundleOf(exported: string) {
+    const stdin = { contents: `export ${exported} from './dist/client/${module}';`, resolveDir: clientPackage };
+    const { metafile } = await build({ ...BUNDLE, stdin, packages: 'external' });
+    return Object.values(metafile.outputs)[0] ?? expect.unreachable();
+  }
+  const { exports } = await bundleOf('*');
+  expect(exports).not.toEqual([]);
+  const withGrpc: string[] = [];
+  for (const name of exports) {
+    const { imports } = await bundleOf(`{ ${name} }`);
+    if (imports.some(({ path }) => path === '@grpc/grpc-js')) withGrpc.push(name);
+  }
+  expect(withGrpc).toEqual(needGrpc);
+});
