@@ -112,25 +112,29 @@ function adviceText({ effect, advice }: Finding): string {
 
 const LAST_EVENTS = 10;
 
+const isLostLock = (kind: string): boolean => kind.startsWith('grant');
+
 function evidence(view: ClusterView): string {
   const { members, collectedAt } = view;
   const history = retentionText(members);
   const all = mergeEvents(members);
   // Compactions and lost locks can be frequent, and would displace an alarm or an election.
-  const isFrequent = (kind: string): boolean => kind === 'history-compacted' || kind.startsWith('grant');
+  const isFrequent = (kind: string): boolean => kind === 'history-compacted' || isLostLock(kind);
   const newest = new Map(all.map((event) => [event.kind, event]));
   const happened = all
     .filter((event) => !isFrequent(event.kind) || newest.get(event.kind) === event)
     .slice(-LAST_EVENTS);
-  const events = happened.map((event) =>
-    oneLine(`${new Date(event.wallTimeMs).toISOString()} ${event.members.toSorted().join()}: ${eventText(event)}`),
-  );
+  const events = happened.map((event) => {
+    // The names in other events are those of users and roles, which do not belong in a ticket.
+    const text = isLostLock(event.kind) ? eventText(event) : event.text;
+    return oneLine(`${new Date(event.wallTimeMs).toISOString()} ${event.members.toSorted().join()}: ${text}`);
+  });
   return [
     `Member status at ${new Date(collectedAt).toISOString()}:`,
     grid([...statusColumns(view), ...timingColumns], members),
     ...(history === undefined ? [] : [`History reaches back ${history}.`]),
     ...(events.length === 0 ? [] : ['', 'Recent events:', ...events]),
-    ...(all.some(({ kind }) => kind.startsWith('grant')) ? ['`quoratectl events` lists all lost locks by name.'] : []),
+    ...(all.some(({ kind }) => isLostLock(kind)) ? ['`quoratectl events` lists all lost locks by name.'] : []),
   ].join('\n');
 }
 

@@ -59,6 +59,13 @@ it('quoratectl doctor names the last lost lock and its holder', async () => {
   expect(output.match(/a lease expired.*/g)).toEqual(['a lease expired: "mutex/last", client "b"']);
 });
 
+it('quoratectl doctor omits user names from its recent events, because its report is pasted into tickets', async () => {
+  const events = [{ agoMs: MINUTE_MS, kind: 'users-changed', text: 'a user was added', names: '"billing"' }];
+  members = await FakeMembers.start(three({ a: { events } }));
+  const { output } = await runCtl(['doctor'], { environment: { QUORATE_ENDPOINTS: members.addresses[0] ?? '' } });
+  expect(output.match(/a user was added.*/g)).toEqual(['a user was added']);
+});
+
 it('quoratectl doctor reports the stuck work that the leader knows, as the alerts do', async () => {
   const stuck = [{ code: 'partitions-unowned', name: Buffer.from('orders'), count: 4 }];
   members = await FakeMembers.start(three({ a: { stuck }, b: { look: { appliedIndex: 901n } } }));
