@@ -56,6 +56,8 @@ export interface ClusterOptions {
   readonly addresses?: readonly string[];
   /** Returns a command that executes the member's command line in the same process, such as `ip netns exec NAME`. */
   readonly launcherOf?: (spec: MemberSpec) => readonly string[];
+  /** How long the new cluster may take to elect its first leader. Default: `settleTimeoutMs`. */
+  readonly bootstrapTimeoutMs?: number;
 }
 
 /** One member, whose data directory persists across restarts of its process. */
@@ -169,7 +171,7 @@ export class Cluster {
     const cluster = new Cluster(options, specs, root);
     try {
       await Promise.all(cluster.members.map((member) => member.start()));
-      await Promise.race([cluster.untilSettled(), ...cluster.members.map(refuseToEnd)]);
+      await Promise.race([cluster.untilSettled(options.bootstrapTimeoutMs), ...cluster.members.map(refuseToEnd)]);
     } catch (error) {
       console.error(cluster.logTails());
       await cluster.end({ keep: true });

@@ -8,6 +8,8 @@ import { EtcdctlProcess } from '../../compatibility/conformance/etcdctl-process.
 import { buildRelease, needsHistory } from '../../compatibility/released/old-release.js';
 
 const SLOW_ELECTION = '--election-timeout=50000';
+/** A competing candidate can depose the first leader at once. The next election then takes up to two timeouts. */
+const SLOW_CLUSTER = { program: 'quorate', extraArgs: [SLOW_ELECTION], bootstrapTimeoutMs: 240_000 } as const;
 const BEFORE_ELECTION = { timeout: 30_000 };
 
 async function clientOf({ members }: Cluster) {
@@ -20,21 +22,18 @@ describe.runIf(requirePeer('quorate'))('an early election (without waiting for t
   it.each(['builtin', 'grpc-js'])(
     "starts whenever the leader's process is killed (--grpc-server=%s)",
     async (server) => {
-      await withCluster(
-        { program: 'quorate', extraArgs: [SLOW_ELECTION, `--grpc-server=${server}`] },
-        async (cluster) => {
-          const client = await clientOf(cluster);
-          for (let round = 1; round <= 2; round += 1) {
-            const { leader, followers } = await cluster.untilSettled();
-            leader.kill();
-            await client.kv.put('key', 'value', BEFORE_ELECTION);
-            expect(followers).toContain((await cluster.untilLeadership()).leader);
-            await leader.exited();
-            await leader.start();
-          }
-          expect((await client.kv.get('key'))?.version).toBe(2);
-        },
-      );
+      await withCluster({ ...SLOW_CLUSTER, extraArgs: [SLOW_ELECTION, `--grpc-server=${server}`] }, async (cluster) => {
+        const client = await clientOf(cluster);
+        for (let round = 1; round <= 2; round += 1) {
+          const { leader, followers } = await cluster.untilSettled();
+          leader.kill();
+          await client.kv.put('key', 'value', BEFORE_ELECTION);
+          expect(followers).toContain((await cluster.untilLeadership()).leader);
+          await leader.exited();
+          await leader.start();
+        }
+        expect((await client.kv.get('key'))?.version).toBe(2);
+      });
     },
   );
 
@@ -46,7 +45,7 @@ describe.runIf(requirePeer('quorate'))('an early election (without waiting for t
       proxies.push(proxy);
       return proxy.endpoint;
     };
-    await withCluster({ program: 'quorate', extraArgs: [SLOW_ELECTION], detours: { forPeers } }, async (cluster) => {
+    await withCluster({ ...SLOW_CLUSTER, detours: { forPeers } }, async (cluster) => {
       const client = await clientOf(cluster);
       const { leader, followers, term } = await cluster.untilSettled();
       const proxyOf = (member: unknown) => proxies[cluster.members.findIndex((one) => one === member)] as FaultProxy;
@@ -74,7 +73,7 @@ describe.runIf(requirePeer('quorate'))('an early election (without waiting for t
   it.runIf(requirePeer('etcdctl'))(
     'accepts an etcdctl watch, which requires a leader, before it has a winner',
     async () => {
-      await withCluster({ program: 'quorate', extraArgs: [SLOW_ELECTION] }, async (cluster) => {
+      await withCluster(SLOW_CLUSTER, async (cluster) => {
         await (await clientOf(cluster)).kv.put('key', 'value', BEFORE_ELECTION);
         const { leader, followers } = await cluster.untilSettled();
         followers[1]?.kill();
@@ -89,7 +88,7 @@ describe.runIf(requirePeer('quorate'))('an early election (without waiting for t
 
   it.runIf(needsHistory())('replaces a killed leader of an older release, which rejoins as a follower', async () => {
     const main = await buildRelease('66fa5c96');
-    await withCluster({ program: 'quorate', main, extraArgs: [SLOW_ELECTION] }, async (cluster) => {
+    await withCluster({ ...SLOW_CLUSTER, main }, async (cluster) => {
       const { leader, followers } = await cluster.untilSettled();
       for (const member of followers) {
         await member.stop();
