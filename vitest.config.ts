@@ -12,14 +12,13 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { isNightly } from './test/harness/seed.js';
+import { isGate, isNightly } from './test/harness/seed.js';
 
 const longTests = 'test/**/*.long.test.ts';
 const slowTests = 'test/**/*.slow.test.ts';
 const gateTests = 'test/**/*.gate.long.test.ts';
 /** The nightly search runs every long test alone, so it needs no project for this one. */
 const soakTests = isNightly ? [] : ['test/verification/soak/soak.long.test.ts'];
-const isGate = process.env['QUORATE_GATE'] === '1';
 
 /** The slow tests whose subject is a checker or another test tool. The gate omits them, so list no test of the product. */
 const TOOL_TESTS = [

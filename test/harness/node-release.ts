@@ -64,11 +64,16 @@ export async function toolchainPath({ node, npm }: Toolchain): Promise<string | 
 }
 
 /**
- * Returns an environment in which `node` is Node.js 24 with a larger young generation. It is for compilers and simulations,
- * whose results do not depend on the release, and which need about a third less CPU time than on Node.js 20.
+ * Returns the executable of Node.js 24, or that of this process if it is newer. It is for compilers and simulations, whose
+ * results do not depend on the release, and which need about a third less CPU time than on Node.js 20.
  */
-export async function fastNodeEnvironment(): Promise<NodeJS.ProcessEnv> {
+export async function fastNode(): Promise<string> {
   const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
-  const PATH = `${bin ?? dirname(process.execPath)}${delimiter}${process.env['PATH']}`;
+  return bin === undefined ? process.execPath : join(bin, 'node');
+}
+
+/** Returns an environment in which `node` is `fastNode` with a larger young generation. */
+export async function fastNodeEnvironment(): Promise<NodeJS.ProcessEnv> {
+  const PATH = `${dirname(await fastNode())}${delimiter}${process.env['PATH']}`;
   return { ...process.env, PATH, NODE_OPTIONS: '--max-semi-space-size=32' };
 }

@@ -23,6 +23,7 @@ import {
 import { freePort } from '../../harness/ports.js';
 import type { RunningProcess } from '../../harness/process.js';
 import { needsRocksdb } from '../../harness/rocksdb.js';
+import { isGate } from '../../harness/seed.js';
 import { RELEASES } from './old-release.js';
 import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './released-data.js';
 import { StoreView } from './store-view.js';
@@ -105,7 +106,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
   { timeout: timeoutMs },
   (release) => {
     // The gate runs every case only for the last release, so that its running time grows little with each release.
-    const isAbridged = process.env['QUORATE_GATE'] === '1' && release !== RELEASES.at(-1);
+    const isAbridged = isGate && release !== RELEASES.at(-1);
     // A release that changed no format has only one sample of a single member.
     const backedUp = existsSync(releasedFile(release, 'one-classic.tgz')) ? 'one-classic' : 'one-rocksdb';
 

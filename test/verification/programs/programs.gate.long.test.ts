@@ -1,17 +1,18 @@
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
+import { fastNode } from '../../harness/node-release.js';
+import { isGate } from '../../harness/seed.js';
 import { programsStep } from '../nightly/steps.js';
 
 /** A seed takes about a second. */
-const SEEDS = process.env['QUORATE_GATE'] === '1' ? 30 : 80;
+const SEEDS = isGate ? 20 : 80;
+const node = await fastNode();
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
   const args = ['--import', 'tsx', 'test/verification/programs/main.ts', ...flags];
   return new Promise((resolve) => {
-    execFile(process.execPath, args, (error, stdout, stderr) =>
-      resolve({ code: error ? error.code : 0, output: stdout + stderr }),
-    );
+    execFile(node, args, (error, stdout, stderr) => resolve({ code: error ? error.code : 0, output: stdout + stderr }));
   });
 }
 
@@ -22,7 +23,8 @@ it('the programs of the fixed seeds follow the recipe contract', async () => {
   });
 });
 
-it.each([
+// Each of these seeds needs its own process, whose startup takes too long for the gate.
+it.skipIf(isGate).each([
   [611, 'a teardown ends a job beside the callback that has called close'],
   [671, 'a teardown ends a cron run beside the callback that has called close'],
   [759, 'a cron run finishes after its schedule has stopped in an outage'],

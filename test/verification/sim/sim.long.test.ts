@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { fastNodeEnvironment, installNode } from '../../harness/node-release.js';
+import { fastNode, fastNodeEnvironment } from '../../harness/node-release.js';
 import { FAILOVER_SEEDS, FAILURES, TWO_SLOW_LEADERS_SEEDS_FROM } from './plan/draw-failover.js';
 import {
   drawScenario,
@@ -127,8 +127,6 @@ const results: SeedResult[] = [];
 
 /** Runs all seeds in one worker, because each further worker spends the CPU time of several seeds on JIT compilation. */
 async function runSeeds(): Promise<void> {
-  // Node.js 24 needs a third less CPU time than Node.js 20.
-  const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
   await runMany({
     plans: [
       ...new Set([
@@ -146,7 +144,7 @@ async function runSeeds(): Promise<void> {
     workers: 1,
     program: {
       ...(await simulatorProgram()),
-      node: bin === undefined ? process.execPath : join(bin, 'node'),
+      node: await fastNode(),
       env: { TZ: 'America/St_Johns', LC_ALL: 'C', NODE_OPTIONS: '--max-old-space-size=2000' },
     },
     onResult: (result) => results.push(result) > 0,

@@ -1,5 +1,6 @@
 /** The simulator seeds of the gate. sim.long.test.ts has the full suite. */
 import { expect, it } from 'vitest';
+import { fastNode } from '../../harness/node-release.js';
 import { FAILOVER_SEEDS } from './plan/draw-failover.js';
 import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
 import { LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
@@ -25,7 +26,7 @@ const FULL_STORE_FLOORS = {
 
 async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult[]> {
   const results: SeedResult[] = [];
-  const program = await simulatorProgram();
+  const program = { ...(await simulatorProgram()), node: await fastNode() };
   await runMany({ plans: seeds.map(drawPlan), workers: 1, program, onResult: (result) => results.push(result) > 0 });
   const failed = results.filter(({ violation }) => violation !== undefined);
   expect(failed.map((result) => failureText(result, `npm run sim -- --trace --seed ${result.plan.seed}`))).toEqual([]);
@@ -34,7 +35,7 @@ async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult
 
 it('the simulated cluster passes all checks with many faults, with many clients, and with SDK recipes such as locks', async () => {
   const seeds = [
-    ...[13, 16, 24, 34, 37, 41, 809, 2_734].map((offset) => 2_000_000_000 + offset),
+    ...[13, 16, 24, 809].map((offset) => 2_000_000_000 + offset),
     ...[0, 5_000_000].map((offset) => RECIPE_SEEDS.from + offset),
     ...[2, 11].map((offset) => FAILOVER_SEEDS.from + offset),
     ...[65, 98, 103].map((offset) => LOCK_DRILL_SEEDS.from + offset),
