@@ -3,7 +3,6 @@
  * check across processes, and a few mutants. `npm run test:nightly` tries new seeds and more mutants.
  */
 import { execFile } from 'node:child_process';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
