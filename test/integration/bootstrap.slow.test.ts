@@ -19,6 +19,7 @@ import { podAdvice } from '../../server/bootstrap/startup-wait.js';
 import type { Description } from '../../server/storage/codec/description.js';
 import { MemoryIdentityFile, writeIdentity } from '../../server/storage/data-dir/identity.js';
 import { runCtl } from '../ctl/fake-host.js';
+import { memberFlags } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 import { callMember, changeMembership, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
 
@@ -114,19 +115,11 @@ describe('three initial members', () => {
   });
 
   function start(name: string, signal?: AbortSignal, more: object = {}): Promise<RunningServer> {
-    const url = urls[name];
     const config = createConfig({
-      name,
+      ...memberFlags(name, urls),
       'data-dir': join(folder, name),
       'storage-engine': 'classic-level',
-      'heartbeat-interval': 50,
-      'election-timeout': 500,
-      'listen-client-urls': 'http://127.0.0.1:0',
-      'listen-peer-urls': url,
-      'initial-advertise-peer-urls': url,
-      'initial-cluster': Object.entries(urls)
-        .map(([each, peerUrl]) => `${each}=${peerUrl}`)
-        .join(),
+      'initial-advertise-peer-urls': urls[name],
       ...more,
     });
     const log = (text: string): number => lines.push(`${name}: ${text}`);

@@ -18,6 +18,7 @@ import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { type Random, seededRandom } from '../../server/lib/random.js';
+import { memberFlags } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { callMember, untilVoting } from './members-client.js';
@@ -27,8 +28,8 @@ const RUNNING_TRIALS = runs({ always: 1, nightly: 10 });
 const KEYS = 100;
 const folder = await mkdtemp(join(tmpdir(), 'quorate-damaged-'));
 const names = ['a', 'b', 'c'] as const;
-const urls = new Map<string, string>();
-for (const name of names) urls.set(name, `http://127.0.0.1:${await freePort()}`);
+const urls: Record<string, string> = {};
+for (const name of names) urls[name] = `http://127.0.0.1:${await freePort()}`;
 const running = new Map<string, RunningServer>();
 afterAll(async () => {
   await Promise.all([...running.values()].map((server) => server.stop()));
@@ -36,15 +37,7 @@ afterAll(async () => {
 });
 
 async function start(name: string): Promise<RunningServer> {
-  const config = createConfig({
-    name,
-    'data-dir': join(folder, name),
-    'heartbeat-interval': 50,
-    'election-timeout': 500,
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': urls.get(name),
-    'initial-cluster': [...urls].map((entry) => entry.join('=')).join(),
-  });
+  const config = createConfig({ ...memberFlags(name, urls), 'data-dir': join(folder, name) });
   const server = await startServer({ ...config, joinsByItself: true }, { logger: silentLogger });
   running.set(name, server);
   return server;

@@ -10,6 +10,7 @@ import { type Logger, silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { StateMachine } from '../../server/state/state-machine.js';
+import { memberFlags } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 
 type Options = Readonly<Record<string, string | number | boolean>>;
@@ -34,16 +35,12 @@ afterEach(async () => {
 });
 
 async function membersOf(names: readonly string[]): Promise<readonly Options[]> {
-  const urls = await Promise.all(names.map(async () => `http://127.0.0.1:${await freePort()}`));
-  return names.map((name, place) => ({
-    name,
+  const urls: Record<string, string> = {};
+  for (const name of names) urls[name] = `http://127.0.0.1:${await freePort()}`;
+  return names.map((name) => ({
+    ...memberFlags(name, urls),
     'data-dir': join(folder, name),
     'storage-engine': 'classic-level',
-    'heartbeat-interval': 50,
-    'election-timeout': 500,
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': urls[place] ?? '',
-    'initial-cluster': names.map((one, at) => `${one}=${urls[at]}`).join(),
   }));
 }
 

@@ -9,6 +9,7 @@ import { createConfig } from '../../server/config/config.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
+import { initialClusterOf, memberFlags, type PeerUrls } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 import { idOf, untilVoting } from './members-client.js';
 import { backUp, runRestore } from './restoring.js';
@@ -16,14 +17,14 @@ import { backUp, runRestore } from './restoring.js';
 const NAMES = ['a', 'b', 'c'] as const;
 type Name = (typeof NAMES)[number];
 let folder = '';
-let urls: ReadonlyMap<Name, string>;
+let urls: PeerUrls;
 let running = new Map<Name, RunningServer>();
 let lines: string[] = [];
 
 beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), 'quorate-replaced-'));
   const ports = await Promise.all(NAMES.map(() => freePort()));
-  urls = new Map(NAMES.map((name, place) => [name, `http://127.0.0.1:${ports[place]}`]));
+  urls = Object.fromEntries(NAMES.map((name, place) => [name, `http://127.0.0.1:${ports[place]}`]));
   lines = [];
 });
 afterEach(async () => {
@@ -32,18 +33,11 @@ afterEach(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-const initialCluster = (): string => [...urls].map((entry) => entry.join('=')).join();
-
 async function start(name: Name): Promise<RunningServer> {
   const config = createConfig({
-    name,
+    ...memberFlags(name, urls),
     'data-dir': join(folder, name),
     'storage-engine': 'classic-level',
-    'heartbeat-interval': 50,
-    'election-timeout': 500,
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': urls.get(name),
-    'initial-cluster': initialCluster(),
   });
   const log = (text: string): number => lines.push(text);
   const logger = { ...silentLogger, warn: log, error: log };
@@ -76,7 +70,7 @@ it('a corrupt member rejoins under a new ID, and deletes its corrupt data once i
   if (a === undefined) throw new Error('no member was started');
   const client = await connect(a);
   for (let key = 0; key < 50; key += 1) await client.kv.put(`k${key}`, 'v');
-  const url = urls.get('c') ?? '';
+  const url = urls['c'] ?? '';
   const former = await idOf(a, url);
   await stop('c');
   await corrupt('c');
@@ -122,11 +116,11 @@ it('the member that bootstrapped a restored cluster rejoins that cluster after i
   await writeFile(file, await backUp(first));
   await Promise.all(NAMES.map(stop));
   await Promise.all(NAMES.map((name) => rm(join(folder, name), { recursive: true })));
-  const places = ['--name=a', `--data-dir=${join(folder, 'a')}`, `--initial-advertise-peer-urls=${urls.get('a')}`];
+  const places = ['--name=a', `--data-dir=${join(folder, 'a')}`, `--initial-advertise-peer-urls=${urls['a']}`];
   const result = await runRestore(
     file,
     ...places,
-    `--initial-cluster=${initialCluster()}`,
+    `--initial-cluster=${initialClusterOf(urls)}`,
     '--storage-engine=classic-level',
   );
   expect(result).toMatchObject({ reason: 'stopped', error: '' });

@@ -15,6 +15,7 @@ import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { seededRandom } from '../../server/lib/random.js';
+import { initialClusterOf, memberFlags } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { callMember, memberList, untilVoting } from './members-client.js';
@@ -25,7 +26,7 @@ const WRITERS = 4;
 const LOCK_USERS = 3;
 const folder = await mkdtemp(join(tmpdir(), 'quorate-restored-'));
 const urls = { a: `http://127.0.0.1:${await freePort()}`, b: `http://127.0.0.1:${await freePort()}` };
-const initialCluster = `a=${urls.a},b=${urls.b}`;
+const initialCluster = initialClusterOf(urls);
 const started: RunningServer[] = [];
 afterAll(async () => {
   await Promise.all(started.map((server) => server.stop()));
@@ -34,15 +35,7 @@ afterAll(async () => {
 
 /** Starts a member with the same flags every time, as a StatefulSet does. */
 async function start(name: 'a' | 'b', dataDir: string): Promise<RunningServer> {
-  const config = createConfig({
-    name,
-    'data-dir': join(folder, dataDir),
-    'heartbeat-interval': 50,
-    'election-timeout': 500,
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': urls[name],
-    'initial-cluster': initialCluster,
-  });
+  const config = createConfig({ ...memberFlags(name, urls), 'data-dir': join(folder, dataDir) });
   const server = await startServer({ ...config, joinsByItself: true });
   started.push(server);
   return server;

@@ -14,6 +14,7 @@ import { termFloorAt } from '../../server/node/options.js';
 import { restore } from '../../server/restore.js';
 import { startServer } from '../../server/server.js';
 import { runCtl } from '../ctl/fake-host.js';
+import { initialClusterOf, memberFlags } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 import { callMember, changeMembership, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
 import { backUp, runCommand } from './restoring.js';
@@ -29,7 +30,6 @@ const url = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
 async function machines({ expect, onTestFinished }: TestContext) {
   const folder = await mkdtemp(join(root, 'run-'));
   const urls = { a: await url(), b: await url(), c: await url() };
-  const list = NAMES.map((name) => `${name}=${urls[name]}`).join();
   const logs = { a: '', b: '', c: '' };
   const stops = new Map<Name, () => Promise<void>>();
   const stop = async (...names: readonly Name[]) => Promise.all(names.map(async (name) => stops.get(name)?.()));
@@ -40,13 +40,8 @@ async function machines({ expect, onTestFinished }: TestContext) {
       logs[name] += `${text} ${facts !== undefined && 'reasons' in facts ? JSON.stringify(facts.reasons) : ''}\n`;
     };
     const config = createConfig({
-      name,
+      ...memberFlags(name, urls),
       'data-dir': join(folder, name),
-      'heartbeat-interval': 50,
-      'election-timeout': 500,
-      'listen-client-urls': 'http://127.0.0.1:0',
-      'listen-peer-urls': urls[name],
-      'initial-cluster': list,
       ...flags,
     });
     const stopping = new AbortController();
@@ -79,7 +74,7 @@ async function machines({ expect, onTestFinished }: TestContext) {
       await cp(live, copy, { recursive: true });
       return () => erase(name).then(() => cp(copy, live, { recursive: true }));
     },
-    listed: `--initial-cluster=${list}`,
+    listed: `--initial-cluster=${initialClusterOf(urls)}`,
     logged: (name: Name, text: string) => expect.poll(() => logs[name], { timeout: 30_000 }).toContain(text),
     identity: async (name: Name) => JSON.parse(await readFile(join(folder, name, 'identity.json'), 'utf8')),
     async restore(name: Name, flags: readonly string[], command = restore, file = backup): Promise<void> {
