@@ -15,7 +15,9 @@ const PROGRAM = `
   for (let round = 0; round < 3_000; round += 1) {
     kept[round % 500] = Array.from({ length: 1_000 }, (_, index) => ({ round, index }));
     const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
-    peak = Math.max(peak, young.space_used_size + young.space_available_size);
+    // V8 sometimes adds single pages to a full semi-space until its next collection. Those pages are not growth.
+    const isFull = young.space_available_size < 2 ** 19;
+    if (!isFull) peak = Math.max(peak, young.space_used_size + young.space_available_size);
     await new Promise(setImmediate);
   }
   process.stdout.write(String(peak / 2 ** 20));`;
@@ -27,7 +29,9 @@ async function peakSemiSpaceMib(options: string): Promise<number> {
 }
 
 it('a semi-space grows to at most a sixteenth of a small heap', async () => {
-  expect(await peakSemiSpaceMib('--max-old-space-size=160')).toBeLessThan(11);
+  const peakMib = await peakSemiSpaceMib('--max-old-space-size=160');
+  expect(peakMib).toBeGreaterThan(0);
+  expect(peakMib).toBeLessThan(11);
 });
 
 it('a member stops the growth of its semi-space at the limit, and allows it again after the semi-space has shrunk', () => {
