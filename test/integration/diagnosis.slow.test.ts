@@ -11,6 +11,7 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { runCtl } from '../ctl/fake-host.js';
+import { memberFlags } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 import { encodeMessage } from '../../server/rpc/framing/codec.js';
 import { callOn, OpenStream } from '../server/rpc/call-on.js';
@@ -25,23 +26,13 @@ afterEach(async () => {
 });
 
 async function startThree(): Promise<void> {
-  const places = await Promise.all(
-    ['a', 'b', 'c'].map(async (name) => ({ name, peerUrl: `http://127.0.0.1:${await freePort()}` })),
-  );
-  const start = ({ name, peerUrl }: { name: string; peerUrl: string }): Promise<RunningServer> =>
+  const urls: Record<string, string> = {};
+  for (const name of ['a', 'b', 'c']) urls[name] = `http://127.0.0.1:${await freePort()}`;
+  const start = (name: string): Promise<RunningServer> =>
     startServer(
-      createConfig({
-        name,
-        'data-dir': ':memory:',
-        'heartbeat-interval': 50,
-        'election-timeout': 500,
-        'listen-client-urls': 'http://127.0.0.1:0',
-        'listen-peer-urls': peerUrl,
-        'initial-advertise-peer-urls': peerUrl,
-        'initial-cluster': places.map((place) => `${place.name}=${place.peerUrl}`).join(),
-      }),
+      createConfig({ ...memberFlags(name, urls), 'data-dir': ':memory:', 'initial-advertise-peer-urls': urls[name] }),
     );
-  running.push(...(await Promise.all(places.map(start))));
+  running.push(...(await Promise.all(Object.keys(urls).map(start))));
 }
 
 function connect(server: RunningServer | undefined): Client {

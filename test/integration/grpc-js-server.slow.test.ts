@@ -14,6 +14,7 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
+import { memberFlags } from '../harness/member-flags.js';
 import { freePort } from '../harness/ports.js';
 
 const SERVERS = { a: 'grpc-js', b: 'builtin', c: 'grpc-js' } as const;
@@ -27,8 +28,8 @@ it('members with the built-in and the grpc-js server replicate, send snapshots a
   const { certFile, keyFile } = authority.issue('member');
   const tls = { ca: readFileSync(authority.certFile), cert: readFileSync(certFile), key: readFileSync(keyFile) };
   const folder = mkdtempSync(join(tmpdir(), 'quorate-grpc-js-'));
-  const peerUrls = new Map<Name, string>();
-  for (const name of NAMES) peerUrls.set(name, `https://127.0.0.1:${await freePort()}`);
+  const peerUrls: Record<string, string> = {};
+  for (const name of NAMES) peerUrls[name] = `https://127.0.0.1:${await freePort()}`;
   const running = new Map<Name, RunningServer>();
   onTestFinished(async () => {
     await Promise.all([...running.values()].map((server) => server.stop()));
@@ -37,17 +38,13 @@ it('members with the built-in and the grpc-js server replicate, send snapshots a
   const logged: string[] = [];
   const start = async (name: Name): Promise<void> => {
     const config = createConfig({
-      name,
+      ...memberFlags(name, peerUrls),
       'grpc-server': SERVERS[name],
       'data-dir': join(folder, name),
       'storage-engine': 'classic-level',
-      'heartbeat-interval': 50,
-      'election-timeout': 500,
       'snapshot-count': 10,
       'snapshot-catchup-entries': 0,
       'listen-client-urls': 'https://127.0.0.1:0',
-      'listen-peer-urls': peerUrls.get(name),
-      'initial-cluster': [...peerUrls].map((entry) => entry.join('=')).join(),
       'cert-file': certFile,
       'key-file': keyFile,
       'trusted-ca-file': authority.certFile,
