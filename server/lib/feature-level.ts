@@ -31,4 +31,5 @@ export const EARLIER_RELEASES: readonly {
   { version: '0.6', commit: '1e92becd', level: 7 },
   { version: '0.7', commit: '35c4e74e', level: 8 },
   { version: '0.8', commit: '7f2a11ac', level: 8 },
+  { version: '0.9', commit: '285f7154', level: 8 },
 ];

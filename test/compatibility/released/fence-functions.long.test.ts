@@ -1,15 +1,19 @@
-/** Runs the current SDK and migration on a database that has the PostgreSQL functions of release 0.8.0. */
+/** Runs the current SDK and migration on a database that has the PostgreSQL functions of a release. */
+import { existsSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { requireDatabase, useDatabase } from '../../client/integrations/fence/databases.js';
-import { runReleasedProgram } from './released-data.js';
+import { RELEASES } from './old-release.js';
+import { releasedFile, runReleasedProgram } from './released-data.js';
 
-describe.runIf(requireDatabase('postgres'))('the PostgreSQL functions of release 7f2a11ac', () => {
+const releases = RELEASES.filter((release) => existsSync(releasedFile(release, 'fence.sql')));
+
+describe.runIf(requireDatabase('postgres')).each(releases)('the PostgreSQL functions of release %s', (release) => {
   const port = useDatabase('postgres');
 
   it('enforce the fence before and after the current migration', async () => {
     // The program passes only a host to `pg`.
     vi.stubEnv('PGPORT', String(port()));
     onTestFinished(() => void vi.unstubAllEnvs());
-    expect(await runReleasedProgram(['127.0.0.1'], 'fence', '7f2a11ac')).toBe('program of 7f2a11ac: fence holds');
+    expect(await runReleasedProgram(['127.0.0.1'], 'fence', release)).toBe(`program of ${release}: fence holds`);
   });
 });

@@ -17,6 +17,7 @@ it.runIf(needsHistory()).each([
   [1, '1e92becd'],
   [1, '35c4e74e'],
   [1, '7f2a11ac'],
+  [1, '285f7154'],
 ] as const)(
   'three members, %i of them of release %s, bootstrap one cluster, which keeps its ID when each changes its release',
   { timeout: 600_000 },

@@ -16,6 +16,7 @@ const COMMITS = {
   '0.6.0': '1e92becd',
   '0.7.0': '35c4e74e',
   '0.8.0': '7f2a11ac',
+  '0.9.0': '285f7154',
 } as const;
 type Old = keyof typeof COMMITS;
 type Version = Old | 'current';

@@ -29,6 +29,7 @@ export const RELEASES = [
   '1e92becd',
   '35c4e74e',
   '7f2a11ac',
+  '285f7154',
 ] as const;
 export type Release = (typeof RELEASES)[number];
 

@@ -11,6 +11,7 @@ import { connect } from '@quorate/client';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { runCtl } from '../../ctl/fake-host.js';
 import { until } from '../../harness/cluster.js';
 import {
   type MemberSpec,
@@ -107,6 +108,8 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
   (release) => {
     // The gate runs every case only for the last release, so that its running time grows little with each release.
     const isAbridged = isGate && release !== RELEASES.at(-1);
+    // Most of the mode `read` of 0.9.0 does not depend on the stored data, so the gate runs that mode only once.
+    const repeatedRead = isGate && release === '285f7154' ? 'recovered' : 'read';
     // A release that changed no format has only one sample of a single member.
     const backedUp = existsSync(releasedFile(release, 'one-classic.tgz')) ? 'one-classic' : 'one-rocksdb';
 
@@ -156,7 +159,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         const specs = await unpackMembers(archive, members, root, release);
         await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
         for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
-        await runProgram(specs, 'read');
+        await runProgram(specs, archive === cheapest?.archive ? 'read' : repeatedRead);
       },
     );
 
@@ -190,18 +193,19 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
     );
 
     if (isAbridged) return;
-    it('a backup of that release restores with all keys and users', async () => {
+    const backups = ['backup.db.gz', 'memory-backup.db.gz'].filter((name) => existsSync(releasedFile(release, name)));
+    it.for(isGate ? backups.slice(0, 1) : backups)('%s restores with all keys and users', async (backup) => {
       const specs = await planMembers(1, root);
       for (const spec of specs) {
         const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
-        await run(process.execPath, [quorateMain, 'restore', releasedFile(release, 'backup.db.gz'), ...flags]);
+        await run(process.execPath, [quorateMain, 'restore', releasedFile(release, backup), ...flags]);
         await start(spec, untilLeaderKnown);
         const [content, { keys, kvsSha256, revision }] = [await contentOf(spec), await recorded(backedUp)];
         expect(content).toMatchObject({ keys, kvsSha256 });
         expect(content.revision).toBeGreaterThanOrEqual(revision);
       }
-      // After a restore, the feed of this release's program starts with a snapshot.
-      await runProgram(specs, release === '7f2a11ac' ? 'recovered' : 'read');
+      const hasRecoveredMode = RELEASES.indexOf(release) >= RELEASES.indexOf('7f2a11ac');
+      await runProgram(specs, hasRecoveredMode ? 'recovered' : 'read');
     });
 
     it("that release's client program writes to a new cluster and reads the data back", async () => {
@@ -214,7 +218,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         const flags = [`--endpoints=${spec.endpoint}`, '--dial-timeout=60s', '--command-timeout=60s'];
         await run('etcdctl', [...flags, 'compact', String((await contentOf(spec)).revision)]);
       }
-      await runProgram(specs, 'read');
+      await runProgram(specs, repeatedRead);
     });
   },
 );
@@ -225,6 +229,33 @@ it.runIf(requirePeer('quorate') && hasRocksdb)('a member that release bbed14d6 r
   started.push(member);
   await member.exited;
   expect(member.exit()).toMatchObject({ code: 11 });
+});
+
+describe.runIf(requirePeer('quorate') && !isGate)('the cluster of release 285f7154', { timeout: timeoutMs }, () => {
+  const unpack = async () =>
+    (await unpackMembers('three-classic', 3, root, '285f7154')) as [MemberSpec, MemberSpec, MemberSpec];
+
+  it("serves that release's program after --force-new-cluster", async () => {
+    const [first] = await unpack();
+    const spec = { ...first, peerListenUrl: `http://127.0.0.1:${await freePort()}` };
+    const forced = await startMember('quorate', spec, ['--force-new-cluster']);
+    started.push(forced);
+    await untilServing(forced, spec.endpoint);
+    expect(await runReleasedProgram([spec.endpoint], 'recovered', '285f7154')).toContain('recovered holds');
+  });
+
+  it('is reported as data-left-behind when a member returns beside a new cluster', async () => {
+    const [first, second, survivor] = await unpack();
+    const initialCluster = `m1=${first.peerUrl},m2=${second.peerUrl}`;
+    await Promise.all(
+      [first, second].map((spec) => start({ ...spec, initialCluster, dataDir: `${spec.dataDir}-new` })),
+    );
+    const doctor = async () => (await runCtl([`--endpoints=${first.endpoint}`, 'doctor', '-o', 'raw'])).output;
+    const isReported = async () => (await doctor()).includes('critical data-left-behind');
+    expect(await isReported()).toBe(false);
+    await start(survivor, () => expect.poll(isReported, { timeout: 60_000 }).toBe(true));
+    expect(await isReported()).toBe(true);
+  });
 });
 
 /** Releases the archived lock, and checks that the archived waiter acquires it with a higher fencing token. */

@@ -27,6 +27,7 @@ const PEER_PORTS: Readonly<Record<Release, number>> = {
   '1e92becd': 31_810,
   '35c4e74e': 31_910,
   '7f2a11ac': 32_010,
+  '285f7154': 32_110,
 };
 
 /** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */

@@ -16,6 +16,7 @@ const EXAMPLES_MIN: Readonly<Record<Release, number>> = {
   '1e92becd': 1,
   '35c4e74e': 4,
   '7f2a11ac': 13,
+  '285f7154': 3,
 };
 
 async function examplesOf(release: Release): Promise<readonly DocBlock[]> {

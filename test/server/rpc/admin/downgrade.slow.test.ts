@@ -34,6 +34,7 @@ it.each([
   ['0.6', 7],
   ['0.7', 8],
   ['0.8', 8],
+  ['0.9', 8],
 ])(
   'Maintenance.Downgrade rejects a release that cannot read the data format (%s reads up to version %i)',
   async (release, level) => {
