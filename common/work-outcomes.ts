@@ -3,7 +3,9 @@
 export const OUTCOME_KINDS = [
   'term-failed',
   'term-returned',
+  'term-hanging',
   'partition-failed',
+  'partition-returned',
   'lock-stalled',
   'partition-stalled',
   'job-stalled',

@@ -135,6 +135,10 @@ export interface ClusterEvent {
   readonly user: string;
   /** The index of the log entry that caused the event, or 0 if there is none. It is the same on every member. */
   readonly logIndex: number;
+  /** For `grant-stalled`, the kind of object that `lock` names: `lock`, `queue` or `partition-set`. Absent up to 0.9.0. */
+  readonly subject?: string | undefined;
+  /** Names the stalled part of a set, such as `partition 7`. */
+  readonly item?: string | undefined;
 }
 
 /** The last keepalive of a lease. `caller` is the address of the client that sent it, and may be empty. */

@@ -23,7 +23,7 @@ export interface RevokerDeps {
 }
 
 /** A lease that the client no longer renews. */
-export interface EndedLease extends Pick<RevokeFlags, 'lost'> {
+export interface EndedLease extends Pick<RevokeFlags, 'lost' | 'blocked'> {
   readonly id: LeaseId;
   /** The end of the longest lock-delay, on the client's clock. */
   readonly revocableAt: number;
@@ -91,7 +91,7 @@ export class LeaseRevoker {
     try {
       await Promise.all([
         ...this.#releaseUndelayed(lease, options),
-        this.#deps.caller.call(delayingRevoke(lease.id, lease.lost), options),
+        this.#deps.caller.call(delayingRevoke(lease.id, lease), options),
       ]);
     } catch (error) {
       if (isQuorateError(error, 'LEASE_NOT_FOUND')) return;

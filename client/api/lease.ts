@@ -97,6 +97,7 @@ export class Lease implements AsyncDisposable {
   /** How the keeper has lost the lease: `early` is before its deadline, so the cluster has removed it. */
   #loss: 'early' | 'onTime' | undefined;
   #wasLostInOutage = false;
+  #hasExpiredConnected = false;
   readonly #serial = nextSerial();
   readonly #stalls: LeaseStalls;
   /** When the first call of `giveUp` ended. */
@@ -281,7 +282,9 @@ export class Lease implements AsyncDisposable {
   /** @internal Ends a lease that its keeper has lost. Applications listen to `signal`. */
   onLost(): void {
     this.#loss = elapsedAtMost(this.#renewedAt, momentOf(this.#args.deps.clock)) < this.ttlMs ? 'early' : 'onTime';
-    this.#wasLostInOutage = this.#loss === 'onTime' || this.isDisconnected || this.#args.deps.state() !== 'connected';
+    const isConnected = !this.isDisconnected && this.#args.deps.state() === 'connected';
+    this.#wasLostInOutage = this.#loss === 'onTime' || !isConnected;
+    this.#hasExpiredConnected = this.#loss === 'onTime' && isConnected;
     this.end(this.isDisconnected ? NOT_RECONNECTED : 'it was not renewed in time, or the cluster has removed it');
   }
 
@@ -328,7 +331,8 @@ export class Lease implements AsyncDisposable {
     const { leaseKeeper, clock } = this.#args.deps;
     // The locks leave the lease when `signal` aborts, so their delays are recorded first.
     this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.remainingMs, cause };
-    if (this.#loss !== undefined) this.#end = { ...this.#end, lost: true };
+    if (this.#loss !== undefined)
+      this.#end = { ...this.#end, lost: true, ...(this.#hasExpiredConnected && { blocked: true }) };
     leaseKeeper.release(this.#kept);
     this.#ended.abort(this.#lossError());
     this.#wake();

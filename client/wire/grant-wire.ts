@@ -196,11 +196,8 @@ function stateOf(
   };
 }
 
-/** The fields of a release that only the waiters of a long queue set. */
-export interface ReleaseFlags {
-  readonly ifSurplus?: true;
-  readonly timedOut: boolean;
-}
+/** The fields of a release that only waiters set. `ifSurplus` and `timedOut` are for a long queue. */
+export type ReleaseFlags = { readonly ifSurplus?: true; readonly timedOut: boolean } | { readonly canceled: true };
 
 /** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */
 export function grantRelease(

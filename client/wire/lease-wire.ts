@@ -56,6 +56,8 @@ export function leaseGrant(ttlMs: number, id?: LeaseId, outageGraceMs?: number):
 export interface RevokeFlags {
   /** The lease has expired in this client, so the cluster records its locks as lost instead of released. */
   readonly lost?: true | undefined;
+  /** The client was connected at the loss, as behind a blocked event loop, so the work under the lease counts as failed. */
+  readonly blocked?: true | undefined;
   /**
    * Set for another client's lease. The cluster then applies the lock-delays of the lease's holders. If an older member
    * prevents that, the function is called, and the lease is revoked without them.
@@ -65,7 +67,7 @@ export interface RevokeFlags {
 
 export function leaseRevoke(
   id: LeaseId,
-  { lost, onNoDelay }: RevokeFlags = {},
+  { lost, blocked, onNoDelay }: RevokeFlags = {},
 ): Request<{ readonly revision: Revision }> {
   const forced = onNoDelay && true;
   const build = (): ReturnType<typeof leaseRevoke> => {
@@ -75,15 +77,18 @@ export function leaseRevoke(
   return {
     kind: 'leaseRevoke',
     isWrite: true,
-    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced, lost }).finish()),
+    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced, lost, blocked }).finish()),
     decode: readPut,
     ...(forced && { fallback: { codes: () => ['UNIMPLEMENTED'], isBarrier: () => false, build } }),
   };
 }
 
 /** Revokes a lease and applies the lock-delays of its holders, or else fails with UNIMPLEMENTED. */
-export function delayingRevoke(id: LeaseId, lost?: true): Request<{ readonly revision: Revision }> {
-  const body = bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true, lost }).finish());
+export function delayingRevoke(
+  id: LeaseId,
+  { lost, blocked }: RevokeFlags = {},
+): Request<{ readonly revision: Revision }> {
+  const body = bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true, lost, blocked }).finish());
   return { kind: 'leaseRevoke', isWrite: true, body, decode: readPut, needsLevel7: true };
 }
 

@@ -16,15 +16,16 @@ export interface WorkerRecord {
 }
 
 export const PARTITIONS_MAX = 4_096;
-/** The directory of the workers' keys, relative to the prefix of the partition set. */
+/** The directories of the workers' and the owners' keys, relative to the prefix of the partition set. */
 export const WORKERS = 'workers/';
+export const OWNERS = 'owners/';
 
 export function partitionsPrefix(name: string): string {
   return `${PARTITIONS_LAYOUT.directory}${name}/`;
 }
 
 export function ownerKey(name: string, index: number): string {
-  return `${partitionsPrefix(name)}owners/${index}`;
+  return `${partitionsPrefix(name)}${OWNERS}${index}`;
 }
 
 /** Returns the partition index in an owner key, which is relative to the prefix of the partition set. */

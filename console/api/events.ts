@@ -1,5 +1,12 @@
 /** The Events screen. It shows what `quoratectl events` shows. */
-import { collectedMembers, eventGaps, eventText, type MemberView, mergeEvents } from '../../ctl/inspect/index.js';
+import {
+  collectedMembers,
+  eventGaps,
+  eventText,
+  type MemberView,
+  type MergedEvent,
+  mergeEvents,
+} from '../../ctl/inspect/index.js';
 import type { Block, Cell, Tone } from '../protocol.js';
 import { clientLink, code, notice, paged, state, table } from './blocks.js';
 import { encodeName, type View } from './request.js';
@@ -89,6 +96,9 @@ export function recentLosses(members: readonly MemberView[]): readonly Block[] {
   ];
 }
 
-function lockCell({ lock }: { readonly lock: Uint8Array }): Cell {
-  return lock.length === 0 ? null : code(lock, { screen: 'lock', name: encodeName(lock) });
+function lockCell({ lock, subject }: MergedEvent): Cell {
+  if (lock.length === 0) return null;
+  if (subject === 'queue' || subject === 'partition-set')
+    return code(lock, { screen: subject, name: Buffer.from(lock).toString() });
+  return code(lock, { screen: 'lock', name: encodeName(lock) });
 }

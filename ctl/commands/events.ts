@@ -33,6 +33,7 @@ export const events: Command = async ({ opts, cluster, output }) => {
       members: event.members.toSorted(),
       names: event.names || undefined,
       lock: event.lock.length === 0 ? undefined : jsonBytes(event.lock),
+      item: event.item,
       client: event.client || undefined,
       user: event.user || undefined,
     }),

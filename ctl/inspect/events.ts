@@ -74,10 +74,11 @@ function isSame(first: MergedEvent, later: MergedEvent): boolean {
 }
 
 /** Returns the text of an event, with the names that the user may see. */
-export function eventText({ text, names, lock, client }: MergedEvent): string {
+export function eventText({ text, names, lock, client, item }: MergedEvent): string {
   if (names !== '') return `${text}: ${names}`;
   if (lock.length === 0) return text;
-  return `${text}: ${JSON.stringify(formatBytes(lock))}${client === '' ? '' : `, client ${JSON.stringify(client)}`}`;
+  const parts = [JSON.stringify(formatBytes(lock)), item, client && `client ${JSON.stringify(client)}`];
+  return `${text}: ${parts.filter(Boolean).join(', ')}`;
 }
 
 /** Returns the reasons why events after `sinceMs`, a Unix time, may be missing from the merged history. */

@@ -23,7 +23,7 @@ export { collectClusterView } from './doctor/collect.js';
 export { runChecks, summarizeMembers } from './doctor/conclusion.js';
 export type { Finding, Subject } from './doctor/finding.js';
 export { collectedMembers, SILENCE_MS } from './doctor/relay.js';
-export { eventGaps, eventText, mergeEvents } from './events.js';
+export { eventGaps, eventText, type MergedEvent, mergeEvents } from './events.js';
 export { type FeedInfo, feeds, feedStateText } from './feeds.js';
 export {
   ageText,

@@ -2,7 +2,7 @@
 import type { Admin } from '@quorate/client';
 import { DiagnosisDefinition, type StuckRequest } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
-import { formatBytes } from '../output/text.js';
+import { formatBytes, pluralize } from '../output/text.js';
 
 /** A problem of a lock, election, schedule, queue, feed or partition set. `StuckWork` in diagnosis.proto describes the fields. */
 export interface StuckWork {
@@ -15,8 +15,17 @@ export interface StuckWork {
   readonly error: string;
   readonly subject: string;
   readonly token: number;
+  readonly items: readonly StuckItem[];
   /** The namespace and the name as bytes. For a lock or election, it is the name under which the members store it. */
   readonly fullName: Buffer;
+}
+
+/** One of the partitions that a problem concerns. */
+export interface StuckItem {
+  readonly name: string;
+  readonly failures: number;
+  readonly client: string;
+  readonly error: string;
 }
 
 export interface StuckReport {
@@ -43,7 +52,7 @@ export async function readFailingElections(admin: Admin, namespace = ''): Promis
 
 /** Describes the failures of an election. */
 export function failuresText({ count, client, error }: StuckWork): string {
-  return `${count} recent terms ended with an error, most recently${client && ` on ${client}`}: ${error}`;
+  return `${pluralize(count, 'recent term')} ended with an error, most recently${client && ` on ${client}`}: ${error}`;
 }
 
 async function read(admin: Admin, request: Partial<StuckRequest>, options: Options): Promise<StuckReport> {
@@ -56,6 +65,7 @@ async function read(admin: Admin, request: Partial<StuckRequest>, options: Optio
     ageMs: Number(one.ageMs),
     subject: one.subject ?? '',
     token: Number(one.token ?? 0),
+    items: one.items.map((item) => ({ ...item, name: formatBytes(item.name) })),
     fullName: Buffer.concat([one.namespace, one.name]),
   }));
   const gap = 'a member checks 5,000 objects of each kind, and lists 50 problems of each kind';

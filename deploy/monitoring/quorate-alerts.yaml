@@ -230,14 +230,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has partition sets whose runs keep ending with an error: {{ $value }}."
-          description: "`quoratectl doctor` names the sets, a worker and its error."
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has partition sets whose runs keep failing: {{ $value }}."
+          description: "`quoratectl doctor` names the partitions, a worker and its error."
       - alert: QuorateElectionFailing
         expr: max by (namespace, job) (quorate_work_stuck{problem="election-failing"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has elections whose last three terms or more ended with an error: {{ $value }}."
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has elections whose terms keep failing: {{ $value }}."
           description: "`quoratectl doctor` names the elections and their last error."
       - alert: QuorateLockBlocked
         expr: max by (namespace, job) (quorate_work_stuck{problem="lock-blocked"}) > 0
@@ -245,7 +245,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has locks whose requests keep timing out behind one holder: {{ $value }}."
-          description: "`quoratectl doctor` names the locks and their holders. Restart a holder that hangs."
+          description: "`quoratectl doctor` names the locks and their holders. Check whether a holder still makes progress, and restart it only if it hangs."
       - alert: QuorateWorkStalled
         expr: max by (namespace, job) (quorate_work_stuck{problem="work-stalled"}) > 0
         labels: { severity: warning }

@@ -115,7 +115,15 @@ async function createContext(
   const probes = new ProbeServer(() => diskCalls.longestMs, certificates.client, new CloseLog(systemClock, logger));
   const writtenBytes = (): number => diskCalls.writtenBytes;
   const heap = new HeapAccount(heapLimitBytes());
-  const page = new MetricsPage({ heap, stats, writtenBytes, certificates, clock: systemClock, logger });
+  const page = new MetricsPage({
+    heap,
+    stats,
+    writtenBytes,
+    certificates,
+    clock: systemClock,
+    memberClock: clock,
+    logger,
+  });
   probes.routes.add('/metrics', () => page.answer());
   return {
     logger,

@@ -73,7 +73,7 @@ export class ClusterStats implements NodeObserver {
     this.events += applied.events.length;
     this.#countLeases(applied, leads);
     if (applied.grantNames !== undefined)
-      this.#grants.applied(lossCause(command, applied, stamp), applied.writes, now, leads);
+      this.#grants.applied(command, lossCause(command, applied, stamp), applied.writes, leads);
     if (leads) this.#countRefusal(command, applied);
     if (leads && command.kind === 'changeMember' && command.change === 'promote') this.promotions += 1;
   }

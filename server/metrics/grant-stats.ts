@@ -8,7 +8,9 @@ import { type Clock, wallTimeOf } from '../lib/clock.js';
 import type { LossCause } from '../member/diagnosis/loss-cause.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
 import { groupOf, keepRare } from '../stats/lock-groups.js';
+import { type LockRecipe, recipeOfLock } from '../stats/lock-recipes.js';
 import { NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
+import type { Command, LeaseExpireCommand } from '../state/model/command.js';
 import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
@@ -16,8 +18,8 @@ import type { StateMachine } from '../state/state-machine.js';
 /** The `kind` label of the lock metrics. `election` includes feeds: a candidate or a standby may wait forever. */
 export type GrantKind = 'mutex' | 'rw_lock' | 'semaphore' | 'election';
 
-/** Maps the prefix that the client puts before a lock's name, such as `mutex/`, to the `kind` label of the metrics. */
-const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
+/** Maps the recipe of a lock to the `kind` label of the metrics. */
+const RECIPE_KINDS: Readonly<Record<LockRecipe, GrantKind>> = {
   mutex: 'mutex',
   cron: 'mutex',
   rwLock: 'rw_lock',
@@ -26,15 +28,6 @@ const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
   once: 'mutex',
   feed: 'election',
 };
-const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
-/**
- * Matches a prefix such as `mutex/` in a lock's name, but only at the start or after a separator. It is tried before
- * NAMED_KIND, which matches anywhere and would take `leader-election/mutex/a` for an election. NAMED_KIND is still
- * needed for names in a namespace that does not end with a separator, such as `appmutex/a`.
- */
-const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
-/** These prefixes are tried last, because `feed/` is also a likely namespace. */
-const RECIPE_KIND = /(once|feed)\//;
 
 type GrantEndCause = 'released' | 'expired' | 'forced' | 'gave_up';
 
@@ -49,8 +42,17 @@ export interface GrantLoad {
 
 interface Times {
   readonly kind: GrantKind;
+  readonly queuedAt: number;
+  /** The start of the wait, or of the hold. */
   readonly since: number;
   readonly entry: GrantEntry;
+}
+
+/** The state no longer has the waiter or holder when a method is called. */
+interface GrantListener {
+  /** A client has withdrawn a waiter, after a timeout or a cancellation. */
+  onWithdrawn(waiter: GrantEntry, command: Command): void;
+  onExpired(holder: Times, command: LeaseExpireCommand): void;
 }
 
 /** A holder that has released or lost its lock. `from` and `to` are Unix milliseconds. */
@@ -77,8 +79,7 @@ export class GrantStats {
   readonly waits = distributions();
   readonly holds = distributions();
   readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, gave_up: 0 };
-  /** Called when a client has withdrawn a waiter, after a timeout or a cancellation. The state no longer has the waiter. */
-  onWithdrawn: ((waiter: GrantEntry, kind: GrantKind) => void) | undefined;
+  listener: GrantListener | undefined;
   readonly #clock: Pick<Clock, 'now' | 'wallTime'>;
   /** The waiting acquire requests by arrival number (`place`), oldest first. */
   readonly #waiting = new Map<number, Times>();
@@ -106,7 +107,9 @@ export class GrantStats {
     const startOf = ({ token, grantedMs, cameMs }: GrantEntry): number => (token > 0 ? grantedMs : cameMs);
     for (const entry of alive.sort((a, b) => startOf(a) - startOf(b))) {
       const since = now - (sessions.timeMs - startOf(entry));
-      (entry.token > 0 ? this.#held : this.#waiting).set(entry.place, { kind: classifyGrant(entry), since, entry });
+      const queuedAt = now - (sessions.timeMs - entry.cameMs);
+      const times = { kind: classifyGrant(entry), queuedAt, since, entry };
+      (entry.token > 0 ? this.#held : this.#waiting).set(entry.place, times);
     }
   }
 
@@ -114,13 +117,14 @@ export class GrantStats {
    * Tracks the locks that one command acquired or released. Every member applies the command, so `isCounted` is true
    * only on the leader, and sums over all members count each lock once.
    */
-  applied(loss: LossCause | undefined, writes: readonly StateWrite[], now: number, isCounted: boolean): void {
+  applied(command: Command, loss: LossCause | undefined, writes: readonly StateWrite[], isCounted: boolean): void {
+    const now = this.#clock.now();
     for (const write of writes) {
-      if (write.kind === 'deleteGrant') this.#ended(write.place, loss, now, isCounted);
+      if (write.kind === 'deleteGrant') this.#ended(write.place, command, loss, now, isCounted);
       else if (write.kind === 'putGrant') {
         const { place, token, barsUntilMs } = write.entry;
         // The holder has lost the lock. Its entry remains only to block other requests until the lock-delay ends.
-        if (barsUntilMs > 0) this.#ended(place, loss, now, isCounted);
+        if (barsUntilMs > 0) this.#ended(place, command, loss, now, isCounted);
         else if (token === 0) this.#enqueued(write.entry, now);
         else if (!this.#held.has(place)) this.#granted(write.entry, now, isCounted);
       }
@@ -132,6 +136,11 @@ export class GrantStats {
     let count = 0;
     for (const { kind } of this.#waiting.values()) if (kind !== 'election') count += 1;
     return count;
+  }
+
+  heldMs({ place }: GrantEntry): number {
+    const now = this.#clock.now();
+    return now - (this.#held.get(place)?.since ?? now);
   }
 
   /** Returns the remembered former holders of the lock `name`, oldest first. */
@@ -166,20 +175,21 @@ export class GrantStats {
   #enqueued(entry: GrantEntry, now: number): void {
     // A waiter's entry is written again when it reaches the front of the queue. Do not restart its wait time then.
     if (!this.#waiting.has(entry.place))
-      this.#waiting.set(entry.place, { kind: classifyGrant(entry), since: now, entry });
+      this.#waiting.set(entry.place, { kind: classifyGrant(entry), queuedAt: now, since: now, entry });
   }
 
   #granted(entry: GrantEntry, now: number, isCounted: boolean): void {
     const { kind, since } = this.#waiting.get(entry.place) ?? { kind: classifyGrant(entry), since: now };
     this.#waiting.delete(entry.place);
-    this.#held.set(entry.place, { kind, since: now, entry });
+    this.#held.set(entry.place, { kind, queuedAt: since, since: now, entry });
     if (isCounted) this.waits[kind].add((now - since) / 1000);
   }
 
-  #ended(place: number, loss: LossCause | undefined, now: number, isCounted: boolean): void {
+  #ended(place: number, command: Command, loss: LossCause | undefined, now: number, isCounted: boolean): void {
     const held = this.#held.get(place);
     const waiter = this.#waiting.get(place);
-    if (waiter !== undefined && loss === undefined) this.onWithdrawn?.(waiter.entry, waiter.kind);
+    if (waiter !== undefined && loss === undefined) this.listener?.onWithdrawn(waiter.entry, command);
+    if (held !== undefined && command.kind === 'leaseExpire') this.listener?.onExpired(held, command);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
     if (held !== undefined) this.#remember({ held: withFewNames(held), until: now, end: loss ?? 'released' });
     if (!isKnown || !isCounted) return;
@@ -211,8 +221,8 @@ function distributions(): Readonly<Record<GrantKind, Histogram>> {
 }
 
 function classifyGrant({ names: [name = ''], mode, capacity }: GrantEntry): GrantKind {
-  const named = NAMED_KINDS[(SEPARATE_KIND.exec(name) ?? NAMED_KIND.exec(name) ?? RECIPE_KIND.exec(name))?.[1] ?? ''];
-  if (named !== undefined) return named;
+  const recipe = recipeOfLock(name);
+  if (recipe !== undefined) return RECIPE_KINDS[recipe];
   if (mode === 'exclusive') return 'mutex';
   return capacity === 0 ? 'rw_lock' : 'semaphore';
 }

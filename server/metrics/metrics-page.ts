@@ -1,5 +1,6 @@
 /** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
 import type { Advisory } from '../lib/advisory.js';
+import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Health } from '../member/health.js';
 import type { NodeObserver } from '../node/node-deps.js';
@@ -22,6 +23,8 @@ import { addWorkMetrics } from './work-metrics.js';
 export interface MetricsPageDeps extends ProcessSources {
   readonly certificates: CertificateExpiries;
   readonly logger: Logger;
+  /** Times the locks, and can be virtual in a test. Default: `clock`. */
+  readonly memberClock?: Clock;
 }
 
 interface HttpResponse {
@@ -46,7 +49,7 @@ export class MetricsPage {
     const { stats, certificates, clock } = deps;
     this.#deps = deps;
     this.#gc = new GcStats(deps.heap);
-    this.grants = new GrantStats(clock);
+    this.grants = new GrantStats(deps.memberClock ?? clock);
     this.#cluster = new ClusterStats(clock, this.grants, () => this.#node?.core.role === 'leader');
     addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc, deps.heap.limitBytes);
     this.#gc.start();

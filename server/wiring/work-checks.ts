@@ -1,7 +1,10 @@
-/** Connects the checks for stuck work to the lock statistics, the event log and the peers. */
+/** Connects the checks for stuck work to the lock statistics, the log, the event log and the peers. */
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
 import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import { BlockedLocks } from '../member/work/blocked-locks.js';
+import { ExpiredRuns } from '../member/work/expired-runs.js';
+import { FailingWork } from '../member/work/failing-work.js';
+import type { PieceState } from '../member/work/piece.js';
 import { ReportedWork } from '../member/work/reported-work.js';
 import { WorkMonitor } from '../member/work/work-monitor.js';
 import { outcomeToWire } from '../rpc/admin/work-outcomes.js';
@@ -13,14 +16,24 @@ export function createWorkChecks(
   times: RevisionTimes,
   diagnosis: NodeDiagnosis,
 ): { readonly work: WorkMonitor; readonly outcomes: ReportedWork } {
+  const ageOf = (revision: number): number => times.ageOf(revision);
+  const state = (): PieceState => ({ machine: node.machine, ageOf, heldMs: (holder) => page.grants.heldMs(holder) });
+  const failing = new FailingWork(state);
+  const expiries = new ExpiredRuns({ failing, clock, ageOf });
   const blockedLocks = new BlockedLocks({ node, clock });
-  page.grants.onWithdrawn = (waiter, kind) => {
-    // A candidate, or the standby consumer of a feed, expects to wait in vain.
-    if (kind !== 'election') blockedLocks.withdrawn(waiter);
+  page.grants.listener = {
+    onWithdrawn: (waiter, command) => blockedLocks.withdrawn(waiter, command),
+    onExpired: (holder, command) => expiries.holderExpired(holder, command),
   };
+  node.stateListeners.onApplied(['leaseExpire', 'leaseRevoke'], (command, applied) =>
+    expiries.applied(command, applied),
+  );
   const outcomes = new ReportedWork({
     node,
     clock,
+    state,
+    failing,
+    expiries,
     blockedLocks,
     onStall: (holder) => diagnosis.callbackStalled(holder),
     send: (peer, forwarded) => transport.reports.delegate(peer, { outcomes: forwarded.map(outcomeToWire) }),

@@ -33,6 +33,7 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     });
     expect(await metrics()).toContain('quorate_work_stuck_items{problem="lock-blocked"} 14\n');
     expect(JSON.stringify(await screen('overview'))).toContain('keep timing out');
+    expect(finding?.advice).toMatch(/^first check .* whether its callback still makes progress/);
     const [, command = ''] = /`quoratectl (.*?)`/.exec(finding?.advice ?? '') ?? [];
     expect(await ctl(...command.split(' '))).toMatchObject({ code: 0 });
     expect(await findings()).toEqual([]);
@@ -53,6 +54,35 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
       (await (await toolsOf(user)).findings()).flatMap(({ subjects = [] }) => subjects.map(({ name }) => name)).sort();
     expect(await subjectsOf('root')).toEqual(['shop/rwLock/index', 'shop/semaphore/pool']);
     expect(await subjectsOf('pool')).toEqual(['shop/semaphore/pool']);
+  });
+
+  it('counts the deadline of a signal, but no other cancellation, and no standby that closes', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const [holder, other] = [await client('holder'), await client('other')];
+    const queued = holder.mutex('queued', { queue: true });
+    await Promise.all([queued, holder.mutex('late'), holder.mutex('long')].map((mutex) => mutex.acquire()));
+    const abortedWith = (reason?: unknown) => {
+      const controller = new AbortController();
+      clock.setTimer(() => controller.abort(reason), timeout);
+      return { signal: controller.signal };
+    };
+    await keepRequesting(clock, 80_000, async () => {
+      inBackground(other.mutex('late').acquire(abortedWith(new DOMException('late', 'TimeoutError'))));
+      inBackground(other.mutex('long').acquire(abortedWith()));
+      inBackground(queued.acquire(abortedWith()));
+      const standby = await client('standby');
+      inBackground(standby.mutex('long').acquire());
+      clock.setTimer(() => void standby.close(), timeout);
+    });
+    expect(await findings()).toMatchObject([{ code: 'lock-blocked', subjects: [{ name: 'shop/mutex/late' }] }]);
+  });
+
+  it('is not reported for a healthy cron run that takes longer than its interval', async () => {
+    const { client, clock, metrics } = await startTimedMember();
+    const run = () => new Promise<void>((resolve) => clock.setTimer(resolve, 600_000));
+    await (await client('app')).cron('sync', { rule: '* * * * *', timezone: 'UTC' }, run);
+    await clock.advance(400_000);
+    expect(await metrics()).toContain('quorate_work_stuck{problem="lock-blocked"} 0\n');
   });
 
   it('is not reported for a standby instance that restarts twice', async () => {

@@ -1,6 +1,7 @@
 /** A member on a virtual clock, with `quoratectl`, the console's API and the metrics on its port. */
 import { expect, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
+import type { Clock } from '../../client/lib/clock.js';
 import type { Finding } from '../../ctl/inspect/index.js';
 import { createConfig, startServer, TestClock } from '../../server/index.js';
 import { runCtl } from '../ctl/fake-host.js';
@@ -26,6 +27,30 @@ export async function startTimedMember() {
   const client = async (name: string, namespace = 'shop/'): Promise<Client> => {
     clients.push(await connect(server, { name, clock, logger: silent, ...(namespace !== '' && { namespace }) }));
     return clients.at(-1) as Client;
+  };
+  /** Returns a client whose timers stop at `freeze`, as in a process that is killed, or paused until `resume`. */
+  const freezable = async (name: string) => {
+    let due: (() => void)[] | undefined;
+    const own: Clock = {
+      now: () => clock.now(),
+      wallTime: () => clock.wallTime(),
+      defer: (callback) => clock.defer(callback),
+      setTimer: (callback, ms) => {
+        let isCanceled = false;
+        const run = (): void => void (isCanceled || callback());
+        const timer = clock.setTimer(() => (due === undefined ? run() : due.push(run)), ms);
+        return { cancel: () => ((isCanceled = true), timer.cancel()) };
+      },
+    };
+    const app = await connect(server, { name, clock: own, logger: silent, namespace: 'shop/' });
+    clients.push(app);
+    const resume = (): void => {
+      const late = due ?? [];
+      due = undefined;
+      for (const run of late) run();
+    };
+    onTestFinished(resume);
+    return { app, freeze: (): void => void (due ??= []), resume };
   };
   const post = (path: string, body: object, cookie = '') =>
     fetch(`${url}/console/api/${path}`, {
@@ -74,7 +99,7 @@ export async function startTimedMember() {
     await admin.auth.enable();
   };
   const metrics = async (): Promise<string> => (await fetch(`${url}/metrics`)).text();
-  return { url, clock, client, toolsOf, enableAuth, metrics, ...(await toolsOf()) };
+  return { url, clock, client, freezable, toolsOf, enableAuth, metrics, ...(await toolsOf()) };
 }
 
 export const tablesOf = ({ blocks }: Screen): Screen['blocks'] => blocks.filter((block) => block.kind === 'table');

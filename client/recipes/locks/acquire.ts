@@ -21,7 +21,13 @@ import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
-import { grantAcquire, type AcquireResponse, type AcquireFields, type AwaitResponse } from '../../wire/grant-wire.js';
+import {
+  grantAcquire,
+  type AcquireResponse,
+  type AcquireFields,
+  type AwaitResponse,
+  type ReleaseFlags,
+} from '../../wire/grant-wire.js';
 import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
 import type { Admission, Leave } from '../runtime/admission.js';
@@ -32,7 +38,7 @@ import { waitInCrowd, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
-import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
+import { isTimeout, queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
@@ -328,7 +334,7 @@ async function attemptOnce(
     spec.turn?.rejoin();
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
       if (attempt.mayExist) {
-        const released = releaseAbandoned(deps, id, use, attempt.hasTimedOutInCrowd ? { timedOut: true } : undefined);
+        const released = releaseAbandoned(deps, id, use, withdrawalOf(attempt, error));
         // A call whose wrapper has canceled the wait succeeds without the lock, and its process may then exit at once.
         if (spec.whileCrowded !== undefined && isQuorateError(error, 'CANCELED')) {
           const timeout = Math.max(1, Math.min(deps.timeoutMs, deadlineAt - deps.clock.now()));
@@ -343,6 +349,12 @@ async function attemptOnce(
     use.end(false);
     throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended`, cause: error });
   }
+}
+
+/** Members count the waiters that time out, to find overloaded and blocked locks. */
+function withdrawalOf({ hasTimedOutInCrowd }: Attempt, error: unknown): ReleaseFlags | undefined {
+  if (hasTimedOutInCrowd === true) return { timedOut: true };
+  return isTimeout(error) ? undefined : { canceled: true };
 }
 
 /**

@@ -6,7 +6,7 @@ import { checkMs } from '../../core/numbers.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { AcquireOptions, GrantDeps } from './acquire.js';
 import type { Grant } from './grant.js';
-import { queueTimeout } from './timeout-reason.js';
+import { isTimeout, queueTimeout } from './timeout-reason.js';
 
 /** The maximum number of queued calls per mutex object. */
 const WAITING_MAX = 65_536;
@@ -17,7 +17,7 @@ export class LocalAcquireQueue {
   readonly #queue: KeyedQueue;
   #calls = 0;
   #holder: Grant | null = null;
-  /** The calls that have given up behind the current holder. */
+  /** The calls that have timed out behind the current holder. */
   #timeouts: { readonly since: number; count: number } | undefined;
 
   constructor(deps: GrantDeps) {
@@ -64,7 +64,7 @@ export class LocalAcquireQueue {
     this.#deps.tasks.untilClosing(signal, enqueue).catch((error: Error) => {
       end();
       const isQueued = isQuorateError(error, 'DEADLINE_EXCEEDED') && error.timeoutReason === undefined;
-      if (isQueued || isQuorateError(error, 'CANCELED')) this.#countTimeout();
+      if (isTimeout(error)) this.#countTimeout();
       reject(isQueued ? queueTimeout(this.#deps.state()) : error);
     });
     this.#reportWaiters();

@@ -1,3 +1,4 @@
+import type { Timer } from '../../lib/clock.js';
 import type { RunnerDeps } from '../runtime/runner.js';
 import type { Outcome } from '../runtime/work-reports.js';
 import type { Grant } from './grant.js';
@@ -15,6 +16,7 @@ export class TermReport {
   readonly #grant: Grant;
   readonly #startedAt: number;
   #isSent = false;
+  #hanging: Timer | undefined;
 
   constructor(deps: RunnerDeps, grant: Grant, term: object) {
     reports.set(term, this);
@@ -25,6 +27,17 @@ export class TermReport {
 
   failed(error: unknown): void {
     this.#send({ kind: 'term-failed', error, durationMs: this.#deps.clock.now() - this.#startedAt });
+  }
+
+  /** The report is repeated until `ended`, because the callback keeps this client out of the election. */
+  stalled(detail: string): void {
+    const { firstName: name, token } = this.#grant;
+    this.failed(detail);
+    this.#hanging = this.#deps.reports?.repeat({ kind: 'term-hanging', name, token, error: detail });
+  }
+
+  ended(): void {
+    this.#hanging?.cancel();
   }
 
   /** Ends a series of failures, of which this client may know nothing. */

@@ -1,5 +1,5 @@
 import type { ClientState } from '../../calls/caller.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
 
 /** Returns the error of a call that timed out in the queue of a lock. Without a connection, the lock may be free. */
 export function queueTimeout(state: ClientState, names: readonly Buffer[] = []): QuorateError {
@@ -21,4 +21,10 @@ export function throwWithTimeoutReason(error: unknown): never {
   const { code, outcome, retryable, attempts, member, cause } = error;
   const detail = error.detail || 'the time ran out before a response arrived';
   throw new QuorateError(code, { detail, outcome, retryable, attempts, member, cause, timeoutReason: 'unreachable' });
+}
+
+/** Whether a call has reached its `timeout`, or the deadline of an `AbortSignal.timeout`. */
+export function isTimeout(error: unknown): boolean {
+  if (isQuorateError(error, 'CANCELED')) return propertyOf(error.cause, 'name') === 'TimeoutError';
+  return isQuorateError(error, 'DEADLINE_EXCEEDED');
 }

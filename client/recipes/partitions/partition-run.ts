@@ -26,6 +26,7 @@ export interface PartitionCall {
   readonly setName: string;
   readonly body: (partition: Partition) => unknown;
   readonly progressTimeout: number;
+  readonly rebalanceDelay: number;
   readonly stalls: WorkerStalls;
 }
 
@@ -50,7 +51,7 @@ export function runPartition(
 
 async function runUntilDone(
   worker: Worker,
-  { label, setName, body, progressTimeout, stalls }: PartitionCall,
+  { label, setName, body, progressTimeout, rebalanceDelay, stalls }: PartitionCall,
   partition: Partition,
   abandon: () => void,
 ): Promise<void> {
@@ -74,7 +75,7 @@ async function runUntilDone(
     handle: partition,
     lease,
     isWatched: () => !partition.isEnded,
-    identify: () => ({ kind: 'partition-stalled', ...identity }),
+    identify: () => ({ kind: 'partition-stalled', ...identity, delayMs: rebalanceDelay }),
     onStall: ({ detail }) => {
       worker.warn(`partition ${index} is released: ${detail}`);
       stalls.onStall(partition, name);
@@ -94,10 +95,10 @@ async function runUntilDone(
   };
   const mayStart = (): boolean => !signal.aborted && !worker.signal.aborted;
   let failuresInSeries = 0;
-  const reportFailure = ({ error, causes }: Thrown, durationMs: number): void => {
+  const reportFailure = ({ error, causes }: Thrown, durationMs: number, delayMs: number): void => {
     if (causes.includes('outage')) return;
     failuresInSeries = durationMs < SERIES_GAP_MS ? failuresInSeries + 1 : 1;
-    deps.reports?.add({ kind: 'partition-failed', ...identity, count: failuresInSeries, durationMs, error });
+    deps.reports?.add({ kind: 'partition-failed', ...identity, count: failuresInSeries, durationMs, delayMs, error });
   };
   for (let failures = 1; mayStart(); failures += 1) {
     let startedAt = clock.now();
@@ -106,10 +107,13 @@ async function runUntilDone(
       partition.assertHeld();
       return worker.call(callBody, { stop });
     });
+    const hasRecovered = end.fate === 'done' && failuresInSeries > 0 && mayStart();
+    if (hasRecovered) deps.reports?.add({ kind: 'partition-returned', ...identity });
     if (end.fate === 'done' || end.fate === 'unstarted') return;
     if (end.fate === 'interrupted') return logLateError(logger, `the ended ${name}`, end.error);
-    reportFailure(end, clock.now() - startedAt);
+    const delayMs = backoffMs(failures, random);
+    reportFailure(end, clock.now() - startedAt, delayMs);
     worker.warn(`partition ${index} failed and starts again: ${messageOf(end.error)}`, end.error);
-    await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
+    await pause(clock, delayMs, signal).catch(() => undefined);
   }
 }

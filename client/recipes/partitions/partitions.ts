@@ -114,7 +114,14 @@ export class Partitions {
     const history = new WorkerHistory();
     const progressTimeout = options.progressTimeout ?? Infinity;
     const stalls = new WorkerStalls(this.#deps, label);
-    const call = { label, setName: settings.name, body, progressTimeout, stalls };
+    const call = {
+      label,
+      setName: settings.name,
+      body,
+      progressTimeout,
+      rebalanceDelay: settings.rebalanceDelay,
+      stalls,
+    };
     await runWorker(this.#deps, { ...spec, takesOverKeys: true }, (worker) =>
       new PartitionWorker(worker, settings, call, history).run().finally(() => history.addLostLease(worker.lease)),
     );

@@ -1,6 +1,6 @@
 /**
  * Reports failed and stalled callbacks to the cluster, for `quoratectl doctor` and the alerts. A report is only a
- * diagnosis, so neither work nor `close` waits for it, its failure is silent, and it is not repeated.
+ * diagnosis, so neither work nor `close` waits for it, and a failed request is neither logged nor repeated.
  */
 import type { WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
 import { shortClientName } from '#common/client-name.js';
@@ -14,7 +14,7 @@ import type { AdminRpc } from '../../admin/rpc.js';
 import type { ClientState } from '../../calls/caller.js';
 import { UINT32_MAX } from '../../core/numbers.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
-import type { Clock } from '../../lib/clock.js';
+import type { Clock, Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { REPORT_SERVICE } from '../../wire/report-wire.js';
 
@@ -38,11 +38,16 @@ export interface Outcome {
   readonly partition?: number;
   readonly count?: number;
   readonly durationMs?: number;
+  readonly delayMs?: number;
   readonly error?: unknown;
 }
 
 /** The minimum time between two requests of a client, and the timeout of a request. */
 export const REPORT_INTERVAL_MS = 3_000;
+/** So many requests per interval may report a returned term at once. Its process often exits next. */
+export const EARLY_REQUESTS_MAX = 4;
+/** The interval at which a lasting condition is reported again. */
+const REPEAT_MS = 60_000;
 /** The pause after a member of an older release has rejected a request. */
 const UNSUPPORTED_PAUSE_MS = 60_000;
 /** The most unsent outcomes of one kind and name, so that one failing recipe cannot displace the others. */
@@ -63,6 +68,7 @@ export class WorkReports {
   #unsentCount = 0;
   /** True while a request, or the pause after it, is in progress. */
   #isBusy = false;
+  #earlyRequestsLeft = EARLY_REQUESTS_MAX;
 
   constructor(deps: WorkReportsDeps) {
     this.#deps = deps;
@@ -81,14 +87,28 @@ export class WorkReports {
       if (this.#unsentCount >= OUTCOMES_MAX || group.size >= OUTCOMES_PER_NAME_MAX) return;
       this.#unsentCount += 1;
     }
-    group.set(id, wire);
+    // The longest failed run decides when the work counts as recovered.
+    group.set(id, { ...wire, durationMs: Math.max(wire.durationMs, group.get(id)?.durationMs ?? 0) });
     this.#unsent.set(groupId, group);
-    if (this.#isBusy) return;
-    this.#isBusy = true;
-    this.#deps.clock.defer(() => this.#send());
+    if (!this.#isBusy) {
+      this.#isBusy = true;
+      this.#deps.clock.defer(() => this.#send());
+    } else if (outcome.kind === 'term-returned') this.#sendEarly();
   }
 
-  #toWire({ kind, name, token, partition = 0, count = 0, durationMs = 0, error = '' }: Outcome): WorkOutcome {
+  /** Reports `outcome` once a minute until the timer is canceled, because a restarted member knows no earlier report. */
+  repeat(outcome: Outcome): Timer | undefined {
+    const { clock, closed, isEnabled } = this.#deps;
+    if (!isEnabled()) return undefined;
+    const report = (): void => {
+      this.add(outcome);
+      if (!closed.aborted) timer = clock.setTimer(report, REPEAT_MS, { unref: true });
+    };
+    let timer = clock.setTimer(report, REPEAT_MS, { unref: true });
+    return { cancel: () => timer.cancel() };
+  }
+
+  #toWire({ kind, name, token, partition = 0, count = 0, durationMs = 0, delayMs, error = '' }: Outcome): WorkOutcome {
     const { namespace = Buffer.alloc(0), instance } = this.#deps;
     return {
       kind,
@@ -97,6 +117,7 @@ export class WorkReports {
       token: BigInt(token),
       count: Math.min(count, UINT32_MAX),
       durationMs: Math.min(Math.round(durationMs), UINT32_MAX),
+      delayMs: delayMs && Math.min(Math.round(delayMs), UINT32_MAX),
       error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
       client: shortClientName(instance),
     };
@@ -104,15 +125,24 @@ export class WorkReports {
 
   #send(): void {
     const { state, closed } = this.#deps;
+    this.#earlyRequestsLeft = EARLY_REQUESTS_MAX;
     this.#isBusy = this.#unsentCount > 0 && !closed.aborted;
     if (!this.#isBusy) return;
     // During an outage, the request would only add to the attempts to reconnect.
     if (state() !== 'connected') return this.#pause(REPORT_INTERVAL_MS);
     this.#request().then(
       () => this.#pause(REPORT_INTERVAL_MS),
-      (error: unknown) =>
-        this.#pause(isQuorateError(error, 'UNIMPLEMENTED') ? UNSUPPORTED_PAUSE_MS : REPORT_INTERVAL_MS),
+      (error: unknown) => {
+        this.#earlyRequestsLeft = 0;
+        this.#pause(isQuorateError(error, 'UNIMPLEMENTED') ? UNSUPPORTED_PAUSE_MS : REPORT_INTERVAL_MS);
+      },
     );
+  }
+
+  #sendEarly(): void {
+    if (this.#earlyRequestsLeft === 0 || this.#deps.state() !== 'connected') return;
+    this.#earlyRequestsLeft -= 1;
+    this.#request().catch(() => undefined);
   }
 
   #request(): Promise<unknown> {

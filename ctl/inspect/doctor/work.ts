@@ -4,7 +4,7 @@ import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { formatDuration } from '../../core/duration.js';
 import { encodeName, pluralize } from '../../output/text.js';
 import { emptyQueue } from '../grants.js';
-import { failuresText, type StuckWork } from '../stuck.js';
+import { failuresText, type StuckItem, type StuckWork } from '../stuck.js';
 import type { ClusterView } from './cluster-view.js';
 import { type Finding, shortName, type Subject } from './finding.js';
 
@@ -91,11 +91,11 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'partitions-failing': {
     subject: 'partition-set',
-    describe: ({ name, short, word, count, client, error, age }) => ({
+    describe: ({ name, short, word, count, client, error, age, items }) => ({
       headline: `${short} has ${pluralize(count, 'failing partition')}`,
-      what: `the runs of ${pluralize(count, 'partition')} of ${name} have ended with an error for ${age}, most recently${client && ` on ${client}`} for ${error}`,
-      effect: 'the work of these partitions is not being done. They stay with their workers, which start them again',
-      advice: `check the log of that client. If only one worker fails, stop it, and its partitions move. \`quoratectl partitions show ${word}\` lists the owners`,
+      what: `the runs of ${pluralize(count, 'partition')} of ${name} have ended with an error for ${age}, most recently${client && ` on ${client}`} for ${error}${count > 1 ? listOf('. Failing partitions: ', items, count) : ''}`,
+      effect: 'the work of these partitions is not being done',
+      advice: `check the log of that client. If only one worker fails, stop it, and its partitions move. \`quoratectl partitions show ${word}\` lists the owners. If the set is no longer used, this finding ends after a day`,
     }),
   },
   'election-failing': {
@@ -113,19 +113,29 @@ const KINDS: Readonly<Record<string, Kind>> = {
       headline: `requests for ${short} keep timing out`,
       what: `${pluralize(count, 'request')} for the lock ${name} timed out within ${age}, all behind its holder ${client}`,
       effect: 'the work of these requests is not being done',
-      advice: `check that process. If its callback hangs, restart it or run \`quoratectl locks force ${word} --token ${token}\`. The option progressTimeout ends such a hold by itself`,
+      advice: `first check in the log of that process whether its callback still makes progress. If it does, the holder is healthy, and only works for longer than the requests wait. If it hangs, restart it or run \`quoratectl locks force ${word} --token ${token}\`. The option progressTimeout ends such a hold by itself`,
     }),
   },
   'work-stalled': {
-    describe: ({ name, short, count, client, age }) => ({
+    describe: ({ name, short, count, client, age, items }) => ({
       headline: `a callback of ${short} has stalled`,
-      what: `${pluralize(count, 'callback')} of ${name} stalled in the last ${age}, most recently${client && ` on ${client}`}`,
+      what: `${pluralize(count, 'callback')} of ${name} stalled in the last ${age}, most recently${client && ` on ${client}`}${listOf('. Stalled partitions: ', items)}`,
       effect: 'the client has aborted the callback, which may still be running',
       advice:
         'find out what the callback waited for, and restart that process if it still hangs. If the callback is only slow, raise progressTimeout or jobTimeout. This finding ends ten minutes after the last stall',
     }),
   },
 };
+
+/** The most items that the text of a finding names. */
+const NAMED_MAX = 20;
+
+/** Returns `title` and the names of the first items of `count`. Members up to 0.9.0 name none. */
+function listOf(title: string, items: readonly StuckItem[], count = items.length): string {
+  if (items.length === 0) return '';
+  const names = items.slice(0, NAMED_MAX).map(({ name }) => name);
+  return title + names.join(', ') + (count > names.length ? ` and ${count - names.length} more` : '');
+}
 
 export function workFindings({ stuck }: ClusterView): readonly Finding[] {
   if (stuck === undefined) return [];

@@ -70,7 +70,11 @@ export interface LeaseRevokeRequest {
    * Quorate extension for session streams: the lease has expired in its client, so events report its locks as lost.
    * Members before 0.7.0 ignore it.
    */
-  lost?: boolean | undefined;
+  lost?:
+    | boolean
+    | undefined;
+  /** Quorate extension, with `lost`: the client was connected, so no outage explains the expiry. Since 0.10.0. */
+  blocked?: boolean | undefined;
 }
 
 /** Confirms that the lease and its keys were deleted. */
@@ -382,7 +386,7 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
 };
 
 function createBaseLeaseRevokeRequest(): LeaseRevokeRequest {
-  return { ID: 0n, forced: undefined, lost: undefined };
+  return { ID: 0n, forced: undefined, lost: undefined, blocked: undefined };
 }
 
 export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
@@ -398,6 +402,9 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     }
     if (message.lost !== undefined) {
       writer.uint32(8008).bool(message.lost);
+    }
+    if (message.blocked !== undefined) {
+      writer.uint32(8016).bool(message.blocked);
     }
     return writer;
   },
@@ -439,6 +446,14 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
             message.lost = reader.bool();
             continue;
           }
+          case 1002: {
+            if (tag !== 8016) {
+              break;
+            }
+
+            message.blocked = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -459,6 +474,7 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     message.ID = (object.ID !== undefined && object.ID !== null) ? BigInt(object.ID) : 0n;
     message.forced = object.forced ?? undefined;
     message.lost = object.lost ?? undefined;
+    message.blocked = object.blocked ?? undefined;
     return message;
   },
 };

@@ -56,10 +56,13 @@ export interface ClusterEvent extends EventOrigin {
   /** The lost lock and its holder. Empty for other events. */
   readonly lock: ByteString;
   readonly client: string;
+  /** For a stall, the kind of object that `lock` names, and the stalled part of a set. */
+  readonly subject?: string | undefined;
+  readonly item?: string | undefined;
 }
 
 /** The fields of an event that need a permission. */
-export type EventNames = Pick<ClusterEvent, 'names' | 'lock' | 'client' | 'user'>;
+export type EventNames = Pick<ClusterEvent, 'names' | 'lock' | 'client' | 'user' | 'subject' | 'item'>;
 
 type Details = Partial<EventNames & EventOrigin>;
 
@@ -81,11 +84,11 @@ export class ClusterEvents {
   add(
     kind: EventKind,
     text: string,
-    { names = '', lock = '', client = '', user = '', logIndex = 0 }: Details = {},
+    { names = '', lock = '', client = '', user = '', logIndex = 0, subject, item }: Details = {},
   ): void {
     this.#lastNumber += 1;
     const allNames = [names, user && `by ${JSON.stringify(user)}`].filter((part) => part !== '').join(', ');
-    const details = { names: allNames, lock, client, user, logIndex };
+    const details = { names: allNames, lock, client, user, logIndex, ...(subject !== undefined && { subject, item }) };
     const event = { number: this.#lastNumber, at: this.#clock.now(), kind, text, ...details };
     if (!kind.startsWith('grant')) {
       if (this.#events.push(event) > EVENTS_MAX) this.#events.shift();

@@ -21,8 +21,12 @@ export interface LostLocksDeps {
 /** A steal is a `grant-forced` event with its own text. */
 type Cause = LossCause | 'stolen' | 'stalled';
 
-/** For a stalled job or partition, the name is that of the queue or partition set. */
-export type LostHolder = Pick<GrantEntry, 'attempt' | 'names' | 'metadata' | 'token'>;
+/** For a stalled job or partition, the name is that of the queue or partition set, and `subject` is its kind. */
+export interface LostHolder extends Pick<GrantEntry, 'attempt' | 'names' | 'metadata' | 'token'> {
+  readonly subject?: string;
+  /** Names a part of a set, such as `partition 7`. */
+  readonly item?: string;
+}
 
 const TEXTS: Readonly<Record<Cause, string>> = {
   expired: 'a lock or leadership ended, because its lease expired',
@@ -114,12 +118,15 @@ export class LostLocks {
     return true;
   }
 
-  #report(lock: ByteString, { metadata, token }: LostHolder, cause: Cause, origin: EventOrigin): void {
+  #report(lock: ByteString, { metadata, token, subject, item }: LostHolder, cause: Cause, origin: EventOrigin): void {
     const { events, logger } = this.#deps;
     const [name, client] = [shown(lock), shown(metadata)];
-    const names = `${JSON.stringify(name)}, token ${token}${client === '' ? '' : `, client ${JSON.stringify(client)}`}`;
-    events.add(`grant-${cause === 'stolen' ? 'forced' : cause}`, TEXTS[cause], { ...origin, names, lock, client });
-    logger.warn('lock lost', { lock: name, client, token, cause, ...(origin.user !== '' && { user: origin.user }) });
+    const parts = [JSON.stringify(name), item, `token ${token}`, client && `client ${JSON.stringify(client)}`];
+    const names = parts.filter(Boolean).join(', ');
+    const details = { ...origin, names, lock, client, subject, item };
+    events.add(`grant-${cause === 'stolen' ? 'forced' : cause}`, TEXTS[cause], details);
+    const extra = { ...(item !== undefined && { item }), ...(origin.user !== '' && { user: origin.user }) };
+    logger.warn('lock lost', { lock: name, client, token, cause, ...extra });
   }
 }
 

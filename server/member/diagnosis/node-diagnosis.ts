@@ -222,7 +222,7 @@ export class NodeDiagnosis implements Diagnosis {
     if (this.isRoot(caller)) return event;
     const read = { kind: 'readGrants', key: event.lock, rangeEnd: '' } as const;
     const mayRead = event.lock !== '' && this.#deps.node.machine.authorize(caller, read) === undefined;
-    return { ...event, names: '', user: '', ...(!mayRead && { lock: '', client: '' }) };
+    return { ...event, names: '', user: '', ...(!mayRead && { lock: '', client: '', item: undefined }) };
   }
 
   loadHistory(): readonly LoadPeriod[] {

@@ -2,11 +2,13 @@
  * Finds the locks whose requests keep timing out behind one holder. Each withdrawal of a waiter is a log entry, so every
  * member sees the timeouts of all clients, also those of older releases and of the REST API. A try-lock never waits.
  */
-import { isRestAlias } from '#common/lock-names.js';
+import { isRestAlias, REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
 import { BLOCKED_MS, SERIES_GAP_MS } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
+import type { Command } from '../../state/model/command.js';
 import { type GrantEntry, hasToken, isHeld } from '../../state/model/grant-entry.js';
+import { type LockRecipe, recipeOfLock } from '../../stats/lock-recipes.js';
 import { NamedRecords } from './named-records.js';
 import type { Outcome } from './outcome.js';
 import { clientOf, lockObject, type StuckWork, type WorkState } from './work-state.js';
@@ -18,6 +20,9 @@ export interface BlockedLocksDeps {
 
 /** Fewer withdrawals are more likely the restarts of a standby instance. */
 const TIMEOUTS_MIN = 4;
+
+/** A candidate, or the standby consumer of a feed, expects to wait in vain. Only the SDK waits for a schedule's lock. */
+const PATIENT_RECIPES: readonly (LockRecipe | undefined)[] = ['election', 'feed', 'cron'];
 
 /** The timeouts behind one holder. */
 interface Series {
@@ -38,10 +43,13 @@ export class BlockedLocks {
   }
 
   /**
-   * The log does not distinguish a timeout from a cancellation. The standby instances of a rolling deploy also withdraw
-   * one after the other, but they all waited before the first one left. So only later arrivals extend a series.
+   * Clients up to 0.9.0 and the REST API do not distinguish a timeout from a cancellation. Their standby instances withdraw
+   * one after the other in a rolling deploy, but all waited before the first one left. So only later arrivals extend a series.
    */
-  withdrawn(waiter: GrantEntry): void {
+  withdrawn(waiter: GrantEntry, command: Command): void {
+    const isRest = waiter.attempt.startsWith(REST_ATTEMPT_PREFIX);
+    const mayBeTimeout = command.kind === 'grantRelease' ? command.isCanceled !== true : isRest;
+    if (!mayBeTimeout || PATIENT_RECIPES.includes(recipeOfLock(waiter.names[0] ?? ''))) return;
     for (const name of waiter.names) {
       const holder = this.#blockerOf(name);
       if (holder === undefined || isRestAlias(name, waiter)) continue;

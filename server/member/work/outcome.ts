@@ -1,5 +1,8 @@
 import type { OutcomeKind } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
+import { recipeOfLock } from '../../stats/lock-recipes.js';
+import type { Piece } from './piece.js';
+import type { Subject } from './work-state.js';
 
 /** A fact that a client has reported about its work. `WorkOutcome` in report.proto describes the fields. */
 export interface Outcome {
@@ -9,6 +12,20 @@ export interface Outcome {
   readonly token: number;
   readonly count: number;
   readonly durationMs: number;
+  readonly delayMs?: number | undefined;
   readonly error: string;
   readonly client: string;
+}
+
+/** Returns the kind of object that `name` names. */
+export function subjectOf({ kind }: Outcome): Subject {
+  if (kind.startsWith('partition-')) return 'partition-set';
+  return kind === 'job-stalled' ? 'queue' : 'lock';
+}
+
+/** Returns undefined unless the outcome is about a run of an election or of a set's item. */
+export function pieceOf({ kind, name, partition }: Outcome): Piece | undefined {
+  if (kind.startsWith('partition-')) return { kind: 'partition', name, item: String(partition) };
+  const isTerm = kind.startsWith('term-') || (kind === 'lock-stalled' && recipeOfLock(name) === 'election');
+  return isTerm ? { kind: 'election', name, item: '' } : undefined;
 }

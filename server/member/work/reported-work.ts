@@ -4,7 +4,7 @@
  * the log and are sent once: work that keeps failing is reported again. Members of older releases ignore them.
  */
 import { PARTITIONS_LAYOUT, QUEUE_LAYOUT } from '#common/recipes/layouts.js';
-import { OUTCOMES_MAX, type OutcomeKind } from '#common/work-outcomes.js';
+import { OUTCOMES_MAX } from '#common/work-outcomes.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
@@ -14,15 +14,20 @@ import { groupOf, keepRare } from '../../stats/lock-groups.js';
 import type { LostHolder } from '../diagnosis/lost-locks.js';
 import { PeriodicTask } from '../periodic-task.js';
 import type { BlockedLocks } from './blocked-locks.js';
-import { FailingElections } from './failing-elections.js';
-import { FailingPartitions } from './failing-partitions.js';
-import type { Outcome } from './outcome.js';
+import type { ExpiredRuns } from './expired-runs.js';
+import type { FailingWork } from './failing-work.js';
+import { type Outcome, pieceOf, subjectOf } from './outcome.js';
+import { itemText, type PieceState } from './piece.js';
 import { RecentStalls } from './recent-stalls.js';
-import type { StuckWork } from './work-state.js';
+import { recordRun } from './reported-runs.js';
+import type { StuckWork, Subject } from './work-state.js';
 
 export interface ReportedWorkDeps {
   readonly node: Pick<RaftNode, 'id' | 'machine'>;
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
+  readonly state: () => PieceState;
+  readonly failing: FailingWork;
+  readonly expiries: Pick<ExpiredRuns, 'check'>;
   readonly blockedLocks: Pick<BlockedLocks, 'timedOutLocally'>;
   /** Records the event of a stall. Only the member that the client has reported to calls it. */
   readonly onStall: (holder: LostHolder) => void;
@@ -34,17 +39,14 @@ const INTERVAL_MS = 1_000;
 /** The most outcomes that a member forwards per interval. At the limit, it drops half, the most frequent names first. */
 export const FORWARDED_MAX = 2 * OUTCOMES_MAX;
 
-/** The directory that precedes the last segment of the name, for the kinds that are not about a lock. */
-const DIRECTORIES: Partial<Record<OutcomeKind, string>> = {
-  'partition-failed': PARTITIONS_LAYOUT.directory,
-  'partition-stalled': PARTITIONS_LAYOUT.directory,
-  'job-stalled': QUEUE_LAYOUT.directory,
+/** The directory that precedes the last segment of the name, for the objects that are no locks. */
+const DIRECTORIES: Partial<Record<Subject, string>> = {
+  'partition-set': PARTITIONS_LAYOUT.directory,
+  queue: QUEUE_LAYOUT.directory,
 };
 
 export class ReportedWork extends PeriodicTask {
   readonly #deps: ReportedWorkDeps;
-  readonly #elections = new FailingElections();
-  readonly #partitions = new FailingPartitions();
   readonly #stalls = new RecentStalls();
   #unsent: Outcome[] = [];
 
@@ -58,10 +60,8 @@ export class ReportedWork extends PeriodicTask {
     // A client groups its outcomes by kind, but a term that returned ends only the failures before it.
     for (const outcome of outcomes.toSorted((a, b) => a.token - b.token)) {
       if (!hasDirectory(outcome) || !this.#mayWrite(caller, outcome)) continue;
-      const { kind, name, token, client } = outcome;
       this.#record(outcome);
-      if (kind.endsWith('-stalled'))
-        this.#deps.onStall({ attempt: '', names: [name], metadata: byteStringFrom(Buffer.from(client)), token });
+      if (isStall(outcome)) this.#deps.onStall(holderOf(outcome));
       this.#unsent.push(outcome);
       if (this.#unsent.length > FORWARDED_MAX)
         this.#unsent = keepRare(this.#unsent, FORWARDED_MAX / 2, (one) => [one.kind, ...groupOf(one.name)]);
@@ -74,14 +74,14 @@ export class ReportedWork extends PeriodicTask {
 
   problems(): readonly StuckWork[] {
     const now = this.#deps.clock.now();
-    return [...this.#elections.problems(now), ...this.#partitions.problems(now), ...this.#stalls.problems(now)];
+    return [...this.#deps.failing.problems(now), ...this.#stalls.problems(now)];
   }
 
   protected check(): void {
-    const { node, clock, send } = this.#deps;
+    const { node, clock, failing, expiries, send } = this.#deps;
     const now = clock.now();
-    this.#elections.observe(node, now);
-    this.#partitions.forgetOld(now);
+    expiries.check();
+    failing.observe(now);
     this.#stalls.forgetOld(now);
     if (this.#unsent.length === 0) return;
     const outcomes = this.#unsent.splice(0);
@@ -94,28 +94,29 @@ export class ReportedWork extends PeriodicTask {
   }
 
   #record(outcome: Outcome): void {
-    const now = this.#deps.clock.now();
-    switch (outcome.kind) {
-      case 'term-failed':
-        return this.#elections.failed(outcome, now);
-      case 'term-returned':
-        return this.#elections.returned(outcome);
-      case 'partition-failed':
-        return this.#partitions.failed(outcome, now);
-      case 'partition-stalled':
-      case 'lock-stalled':
-      case 'job-stalled':
-        return this.#stalls.add(outcome, now);
-      case 'waits-timed-out':
-        return this.#deps.blockedLocks.timedOutLocally(outcome);
-    }
+    const { clock, state, failing, blockedLocks } = this.#deps;
+    const now = clock.now();
+    recordRun(failing, state(), outcome, now);
+    if (isStall(outcome)) this.#stalls.add(outcome, now);
+    if (outcome.kind === 'waits-timed-out') blockedLocks.timedOutLocally(outcome);
   }
 }
 
+function isStall({ kind }: Outcome): boolean {
+  return kind.endsWith('-stalled');
+}
+
+function holderOf(outcome: Outcome): LostHolder {
+  const { name, token, client } = outcome;
+  const metadata = byteStringFrom(Buffer.from(client));
+  const holder = { attempt: '', names: [name], metadata, token, subject: subjectOf(outcome) };
+  const piece = pieceOf(outcome);
+  return piece === undefined || piece.kind === 'election' ? holder : { ...holder, item: itemText(piece) };
+}
+
 /** Without this check, a finding could name another object than the one whose permission was checked. */
-function hasDirectory({ kind, name }: Outcome): boolean {
-  const directory = DIRECTORIES[kind];
-  if (directory === undefined) return true;
-  const parent = name.slice(0, name.lastIndexOf('/') + 1);
-  return parent.endsWith(directory);
+function hasDirectory(outcome: Outcome): boolean {
+  const { name } = outcome;
+  const directory = DIRECTORIES[subjectOf(outcome)];
+  return directory === undefined || name.slice(0, name.lastIndexOf('/') + 1).endsWith(directory);
 }

@@ -24,6 +24,17 @@ export const PROBLEM_CODES = [
 /** Work counts as stuck after this time, which outlasts the restart of a consumer and the expiry of a default lease. */
 export const STUCK_MS = 20_000;
 
+/** The kinds of object whose callbacks can stall. */
+export type Subject = 'lock' | 'queue' | 'partition-set';
+
+/** One of the partitions that a problem concerns. */
+export interface ProblemItem {
+  readonly item: ByteString;
+  readonly failures: number;
+  readonly client: string;
+  readonly error: string;
+}
+
 /** The field comments of `StuckWork` in diagnosis.proto describe what each field means for each code. */
 export interface Problem {
   readonly code: (typeof PROBLEM_CODES)[number];
@@ -31,7 +42,8 @@ export interface Problem {
   readonly ageMs: number;
   readonly client?: string | undefined;
   readonly error?: string | undefined;
-  readonly subject?: 'lock' | 'queue' | 'partition-set';
+  readonly subject?: Subject;
+  readonly items?: readonly ProblemItem[];
   readonly token?: number;
   /** A prefix outside the object's own keys, about which the problem reveals something. */
   readonly reveals?: ByteString;

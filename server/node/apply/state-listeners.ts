@@ -25,7 +25,7 @@ export class StateListeners {
   readonly #followers = new Set<StateFollower>();
   readonly #onGrants = new Map<ByteString | number, Set<() => void>>();
   readonly #onAuth = new Set<() => void>();
-  readonly #onApplied = new Map<Command['kind'], AppliedListener>();
+  readonly #onApplied = new Map<Command['kind'], readonly AppliedListener[]>();
 
   /**
    * Calls `listener` when the holders or waiters of a lock change, or when the one request with an arrival number does.
@@ -46,9 +46,9 @@ export class StateListeners {
     return () => void this.#onAuth.delete(listener);
   }
 
-  /** Calls `listener` after each applied command of these kinds, even a rejected one. At most one listener per kind. */
+  /** Calls `listener` after each applied command of these kinds, even a rejected one. */
   onApplied(kinds: readonly Command['kind'][], listener: AppliedListener): void {
-    for (const kind of kinds) this.#onApplied.set(kind, listener);
+    for (const kind of kinds) this.#onApplied.set(kind, [...(this.#onApplied.get(kind) ?? []), listener]);
   }
 
   /** Returns a function that unsubscribes. */
@@ -63,7 +63,8 @@ export class StateListeners {
 
   applied(command: Command, applied: Applied, origin: CommandOrigin): void {
     if (this.#followers.size > 0) for (const follower of this.#followers) follower.applied(applied);
-    this.#onApplied.get(command.kind)?.(command, applied, origin);
+    const listeners = this.#onApplied.get(command.kind);
+    if (listeners !== undefined) for (const listener of listeners) listener(command, applied, origin);
   }
 
   /** Notifies the listeners of the changed requests, and then those of the locks. */

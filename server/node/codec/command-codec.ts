@@ -12,7 +12,15 @@ import { authChangeFromWire, authChangeToWire } from './auth-change-codec.js';
 import type { LoggedCommand, Origin, ProposalId } from './logged-command.js';
 import { deleteToWire, putToWire, txnFromWire, txnToWire } from './op-codec.js';
 import { encodePut, readPut } from './put-codec.js';
-import type { ChangeMemberCommand, Command, LeaseGranted, ReserveUse, Stamp } from '../../state/model/command.js';
+import type {
+  ChangeMemberCommand,
+  Command,
+  ExpiredLease,
+  LeaseGranted,
+  LeaseRevokeCommand,
+  ReserveUse,
+  Stamp,
+} from '../../state/model/command.js';
 import { reserveUseOf } from '../../state/reserve.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
 import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
@@ -122,12 +130,9 @@ function toWire(command: Command): WireCommand {
         value: { id: command.id, ttlMs: BigInt(command.ttlMs), ...outageGraceOf(command) },
       };
     case 'leaseRevoke':
-      return {
-        $case: 'leaseRevoke',
-        value: { id: command.id, isForced: command.isForced === true, isLost: command.isLost },
-      };
+      return { $case: 'leaseRevoke', value: revokeToWire(command) };
     case 'leaseExpire':
-      return { $case: 'leaseExpire', value: { term: BigInt(command.term), leases: command.leases.map(grantedToWire) } };
+      return { $case: 'leaseExpire', value: { term: BigInt(command.term), leases: command.leases.map(expiredToWire) } };
     case 'leaseCheckpoint': {
       const leases = command.leases.map((lease) => ({
         ...grantedToWire(lease),
@@ -149,8 +154,10 @@ function toWire(command: Command): WireCommand {
         $case: 'grantAcquire',
         value: { wish: acquireRequestToWire(command), mayWait: command.mayWait, steals: command.steals === true },
       };
-    case 'grantRelease':
-      return { $case: 'grantRelease', value: { attempt: command.attempt, to: command.to, isLost: command.isLost } };
+    case 'grantRelease': {
+      const { attempt, to, isLost, isCanceled } = command;
+      return { $case: 'grantRelease', value: { attempt, to, isLost, isCanceled } };
+    }
     case 'grantForce':
       return { $case: 'grantForce', value: { name: bytesFrom(command.name), token: BigInt(command.token) } };
     case 'grantProclaim': {
@@ -193,7 +200,7 @@ function fromWire(command: WireCommand): Command {
       return {
         kind: 'leaseExpire',
         term: safeInteger(command.value.term),
-        leases: command.value.leases.map(grantedFromWire),
+        leases: command.value.leases.map(expiredFromWire),
       };
     case 'leaseCheckpoint': {
       const leases = command.value.leases.map((lease) => ({
@@ -262,16 +269,35 @@ function grantedFromWire({ id, grantedIndex }: wire.LeaseGranted): LeaseGranted 
   return { id, grantedIndex: safeInteger(grantedIndex) };
 }
 
+function expiredToWire(lease: ExpiredLease): wire.LeaseGranted {
+  return { ...grantedToWire(lease), silentMs: lease.silentMs };
+}
+
+function expiredFromWire(lease: wire.LeaseGranted): ExpiredLease {
+  const { silentMs } = lease;
+  return { ...grantedFromWire(lease), ...(silentMs !== undefined && { silentMs }) };
+}
+
 function acquireFromWire({ wish, mayWait, steals }: wire.GrantAcquireCommand): Command {
   // Object spread would copy all fields of the request.
   const command = Object.assign(acquireRequestFromWire(wish), { kind: 'grantAcquire', mayWait } as const);
   return steals ? { ...command, steals } : command;
 }
 
-function revokeFromWire({ id, isForced, isLost }: wire.LeaseRevokeCommand): Command {
-  return { kind: 'leaseRevoke', id, ...(isForced && { isForced }), ...(isLost && { isLost }) };
+function revokeToWire({ id, isForced, isLost, wasBlocked }: LeaseRevokeCommand): wire.LeaseRevokeCommand {
+  return { id, isForced: isForced === true, isLost, wasBlocked };
 }
 
-function grantReleaseFromWire({ attempt, to, isLost }: wire.GrantReleaseCommand): Command {
-  return { kind: 'grantRelease', attempt, to, ...(isLost && { isLost }) };
+function revokeFromWire({ id, isForced, isLost, wasBlocked }: wire.LeaseRevokeCommand): Command {
+  return {
+    kind: 'leaseRevoke',
+    id,
+    ...(isForced && { isForced }),
+    ...(isLost && { isLost }),
+    ...(wasBlocked && { wasBlocked }),
+  };
+}
+
+function grantReleaseFromWire({ attempt, to, isLost, isCanceled }: wire.GrantReleaseCommand): Command {
+  return { kind: 'grantRelease', attempt, to, ...(isLost && { isLost }), ...(isCanceled && { isCanceled }) };
 }

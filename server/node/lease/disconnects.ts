@@ -40,9 +40,9 @@ export class Disconnects {
   readonly #deps: DisconnectsDeps;
   /** The newest renewal of each lease whose client sends bindings. */
   readonly #newest = new Map<bigint, NewestRenewal>();
-  /** The running grace periods by lease ID, each with the value of `#servedMs` at which it ends. */
-  readonly #graces = new Map<bigint, number>();
-  readonly #due = new Set<bigint>();
+  /** The running grace periods by lease ID. `endsAt` is a value of `#servedMs`. */
+  readonly #graces = new Map<bigint, { readonly disconnectedAt: number; readonly endsAt: number }>();
+  readonly #due = new Map<bigint, number>();
   #epochs = 0;
   /** A clock that advances only while this leader runs and has a quorum. */
   #servedMs = 0;
@@ -53,8 +53,8 @@ export class Disconnects {
     this.#deps = deps;
   }
 
-  /** The leases whose grace period is over. */
-  get due(): ReadonlySet<bigint> {
+  /** The leases whose grace period is over, each with the time of its disconnect. */
+  get due(): ReadonlyMap<bigint, number> {
     return this.#due;
   }
 
@@ -88,7 +88,8 @@ export class Disconnects {
     newest.closed ??= stream;
     if (stream !== '' && stream === newest.closed) return;
     if (this.#graces.has(id) || this.#graces.size >= LIMITS.leaseGracesMax) return;
-    this.#graces.set(id, this.#servedMs + this.#gapMs(this.#deps.clock.now()) + graceMs);
+    const now = this.#deps.clock.now();
+    this.#graces.set(id, { disconnectedAt: now, endsAt: this.#servedMs + this.#gapMs(now) + graceMs });
   }
 
   forget(id: bigint): void {
@@ -119,10 +120,10 @@ export class Disconnects {
     this.#isConfirming = false;
     this.#servedMs += this.#gapMs(now);
     this.#confirmedAt = now;
-    for (const [id, endsAt] of this.#graces) {
+    for (const [id, { disconnectedAt, endsAt }] of this.#graces) {
       if (endsAt > this.#servedMs) continue;
       this.#graces.delete(id);
-      this.#due.add(id);
+      this.#due.set(id, disconnectedAt);
     }
   }
 

@@ -16,7 +16,7 @@ import { assert } from '#common/assert.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ProposeResult } from '../../raft/raft.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.js';
+import type { Command, ExpiredLease, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.js';
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied, LeaseInfo } from '../../state/model/result.js';
 import type { LeaseRequest, LeaseTime } from '../ports.js';
@@ -43,6 +43,8 @@ export interface KeeperDeps extends DisconnectsDeps {
   readonly observer?: Pick<NodeObserver, 'renewed' | 'expiredByDisconnect'> | undefined;
 }
 
+/** The largest `silentMs` that the log can encode. */
+const SILENT_MS_MAX = 2 ** 32 - 1;
 const NO_LEASE: LeaseTime = { ttlMs: 0, leftMs: 0 };
 
 export class LeaseKeeper {
@@ -340,7 +342,7 @@ export class LeaseKeeper {
     for (const timed of due) if (spared.has(timed.id)) this.#deadlines.requeue(timed);
     const disconnected = this.#disconnectedLeases(now, LIMITS.leasesPerExpiry - expired.length);
     if (expired.length + disconnected.length === 0) return;
-    const leases = [...expired, ...disconnected].map(({ id }) => this.#granted(id));
+    const leases = [...expired, ...disconnected].map((timed) => this.#expired(timed, now));
     const proposed = this.#deps.propose({ kind: 'leaseExpire', term: this.term, leases });
     if (!proposed.ok) {
       for (const timed of expired) this.#deadlines.requeue(timed);
@@ -353,12 +355,17 @@ export class LeaseKeeper {
   /** Returns up to `max` leases whose grace period is over, but whose TTL is not. They stay in the deadline heap. */
   #disconnectedLeases(now: number, max: number): readonly TimedLease[] {
     const found: TimedLease[] = [];
-    for (const id of this.#disconnects.due) {
+    for (const id of this.#disconnects.due.keys()) {
       if (found.length >= max) break;
       const timed = this.timed(id);
       if (timed !== undefined && timed.deadline > now) found.push(timed);
     }
     return found;
+  }
+
+  #expired({ id, deadline }: TimedLease, now: number): ExpiredLease {
+    const silentSince = this.#disconnects.due.get(id) ?? deadline - (this.#deps.leases.get(id)?.ttlMs ?? 0);
+    return { ...this.#granted(id), silentMs: Math.min(Math.round(now - silentSince), SILENT_MS_MAX) };
   }
 
   /** Identifies a lease by id and grant index, because the id may be reused before a proposed command is applied. */

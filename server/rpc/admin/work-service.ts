@@ -1,5 +1,9 @@
 /** The methods of quorate.v1.Diagnosis that report stuck work. They work on learners and without a leader. */
-import { DiagnosisDefinition, type StuckWork as WireStuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
+import {
+  DiagnosisDefinition,
+  type StuckItem,
+  type StuckWork as WireStuckWork,
+} from '@quorate/proto/quorate/v1/diagnosis.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger, wholeMs } from '../../lib/integers.js';
 import type { ReportedWork } from '../../member/work/reported-work.js';
@@ -15,8 +19,10 @@ export type OutcomeSink = Pick<ReportedWork, 'fromClient'>;
 
 /** The most problems of one code in a response, so that one kind of problem cannot displace the others. */
 const PROBLEMS_PER_CODE_MAX = 50;
+/** The most items in a response, and the most bytes of their names and texts. The problems share them evenly. */
+const ITEMS_MAX = { count: 1_000, bytes: 512 * 1024 } as const;
 /** The heap of a response, and of one requested revision with its age. A revision can take one byte. */
-const RESPONSE_BYTES = 1024 * 1024;
+const RESPONSE_BYTES = 2 * 1024 * 1024;
 const REVISION_BYTES = 80;
 /** The largest `count` that the response can encode. Clients report counts, so their sum can exceed it. */
 const COUNT_MAX = 2 ** 32 - 1;
@@ -46,7 +52,11 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK, sink?: OutcomeSink)
           .sort((a, b) => b.count - a.count)
           .slice(0, PROBLEMS_PER_CODE_MAX),
       );
-      return { work: listed.map(toWire), more: !report.isComplete || listed.length < report.stuck.length };
+      const shares = Math.max(1, listed.filter(({ items = [] }) => items.length > 0).length);
+      return {
+        work: listed.map((one) => toWire(one, shares)),
+        more: !report.isComplete || listed.length < report.stuck.length,
+      };
     },
     { isForLearners, workBytes: RESPONSE_BYTES },
   );
@@ -70,7 +80,7 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK, sink?: OutcomeSink)
   );
 }
 
-function toWire(work: StuckWork): WireStuckWork {
+function toWire(work: StuckWork, shares: number): WireStuckWork {
   const { code, count, client = '', error = '', subject = '', token = 0 } = work;
   const names = { namespace: bytesFrom(work.namespace), name: bytesFrom(work.name) };
   return {
@@ -82,5 +92,16 @@ function toWire(work: StuckWork): WireStuckWork {
     error,
     subject,
     token: BigInt(token),
+    items: itemsToWire(work, shares),
   };
+}
+
+/** Returns as many items as fit into one of `shares` equal parts of the limits. */
+function itemsToWire({ items = [] }: StuckWork, shares: number): StuckItem[] {
+  let bytes = 0;
+  return items.slice(0, ITEMS_MAX.count / shares).flatMap(({ item, failures, client, error }) => {
+    bytes += item.length + Buffer.byteLength(client) + Buffer.byteLength(error);
+    if (bytes > ITEMS_MAX.bytes / shares) return [];
+    return [{ name: bytesFrom(item), failures: Math.min(failures, COUNT_MAX), client, error }];
+  });
 }

@@ -51,8 +51,14 @@ export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
   return command;
 }
 
-export function releaseFrom({ attempt, to, lost }: GrantReleaseRequest): GrantReleaseCommand {
-  return { kind: 'grantRelease', attempt: attemptFrom(attempt), to: attemptFrom(to), ...(lost && { isLost: true }) };
+export function releaseFrom({ attempt, to, lost, canceled }: GrantReleaseRequest): GrantReleaseCommand {
+  return {
+    kind: 'grantRelease',
+    attempt: attemptFrom(attempt),
+    to: attemptFrom(to),
+    ...(lost && { isLost: true }),
+    ...(canceled && { isCanceled: true }),
+  };
 }
 
 export function proclaimFrom({ attempt, token, value }: GrantProclaimRequest): GrantProclaimCommand {

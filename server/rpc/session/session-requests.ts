@@ -229,9 +229,9 @@ export class SessionRequests {
           outageGraceMs: operation.value.outageGraceMs,
         });
       case 'leaseRevoke': {
-        const { ID: id, forced, lost } = operation.value;
+        const { ID: id, forced, lost, blocked } = operation.value;
         const command = forced ? this.#deps.sessions.forcedRevokeCommand(id) : ({ kind: 'leaseRevoke', id } as const);
-        return lost ? { ...command, isLost: true } : command;
+        return lost ? { ...command, isLost: true, ...(blocked && { wasBlocked: true }) } : command;
       }
       case 'grantAcquire':
         return acquireFrom(operation.value);

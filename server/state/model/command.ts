@@ -197,6 +197,8 @@ export interface LeaseRevokeCommand extends LossReport {
   readonly id: bigint;
   /** The holders on the lease may still be working, so their lock-delays apply. */
   readonly isForced?: true;
+  /** With `isLost`: the client was connected, so no outage explains the expiry. */
+  readonly wasBlocked?: true;
 }
 
 /** Identifies a lease unambiguously, even if its ID is reused later. */
@@ -210,7 +212,12 @@ export interface LeaseGranted {
 export interface LeaseExpireCommand {
   readonly kind: 'leaseExpire';
   readonly term: number;
-  readonly leases: readonly LeaseGranted[];
+  readonly leases: readonly ExpiredLease[];
+}
+
+export interface ExpiredLease extends LeaseGranted {
+  /** The time since the last renewal or the disconnect. Older members drop it, so it must not affect replicated state. */
+  readonly silentMs?: number;
 }
 
 /** Records remaining TTLs as measured by the leader of `term`. It has no effect in a log entry of another term. */
@@ -252,6 +259,8 @@ export interface GrantReleaseCommand extends LossReport {
   readonly attempt: string;
   /** The acquire request ID of a waiter to hand the lock to, ahead of the queue. '' keeps the normal order. */
   readonly to: string;
+  /** The waiter has not reached its timeout. Like `isLost`, it must not affect replicated state. */
+  readonly isCanceled?: true;
 }
 
 /** Removes a lock's holder at an operator's request. */

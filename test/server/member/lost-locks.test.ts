@@ -177,7 +177,7 @@ it('the former holders of a lock keep a loss through routine releases and a stor
   const stats = new GrantStats({ now: () => 0, wallTime: () => 0 });
   const apply = (command: Command): void => {
     const applied = machine.apply(command);
-    stats.applied(lossCause(command, applied, undefined), applied.writes, 0, true);
+    stats.applied({ kind: 'void' }, lossCause(command, applied, undefined), applied.writes, true);
   };
   const hold = (id: bigint, name: string): void => {
     apply({ kind: 'leaseGrant', id, ttlMs: 1_000 });
@@ -210,7 +210,7 @@ it.each([
     ]);
     const effects = [...setup, last].map((command) => {
       const applied = machine.apply(command);
-      stats.applied(lossCause(command, applied, undefined), applied.writes, 0, true);
+      stats.applied({ kind: 'void' }, lossCause(command, applied, undefined), applied.writes, true);
       return { ...applied, lostGrants: undefined, level: levelOf(command) };
     });
     return { effects, ends: stats.formerHolders('n').map((holder) => holder.end) };

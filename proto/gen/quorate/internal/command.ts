@@ -570,7 +570,11 @@ export interface LeaseRevokeCommand {
   /** The holders on the lease may still be working, so their lock-delays apply. Requires feature level 7. */
   isForced: boolean;
   /** The lease has expired in its client. It affects only events and metrics, so it needs no feature level. */
-  isLost?: boolean | undefined;
+  isLost?:
+    | boolean
+    | undefined;
+  /** With `is_lost`: the client was connected. It affects only findings, so it needs no feature level. */
+  wasBlocked?: boolean | undefined;
 }
 
 /** Deletes leases that have expired by the leader's clock. Each lease's keys are deleted in a separate revision. */
@@ -587,6 +591,8 @@ export interface LeaseGranted {
   id: bigint;
   /** The index of the log entry that created the lease. */
   grantedIndex: bigint;
+  /** The time since the lease's last renewal or disconnect. It affects only findings, so it needs no feature level. */
+  silentMs?: number | undefined;
 }
 
 /** Records the remaining TTLs of leases, so that a new leader does not reset them to their full TTL. */
@@ -674,7 +680,11 @@ export interface GrantReleaseCommand {
   /** The ID of a waiting acquire request to move to the front of the queue. Empty for the normal queue order. */
   to: string;
   /** The lease has expired in its client. It affects only events and metrics, so it needs no feature level. */
-  isLost?: boolean | undefined;
+  isLost?:
+    | boolean
+    | undefined;
+  /** The waiter leaves for another reason than a timeout. It affects only findings, so it needs no feature level. */
+  isCanceled?: boolean | undefined;
 }
 
 /** Forcibly releases a lock, semaphore permit or leadership at an operator's request. */
@@ -3419,7 +3429,7 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
 };
 
 function createBaseLeaseRevokeCommand(): LeaseRevokeCommand {
-  return { id: 0n, isForced: false, isLost: undefined };
+  return { id: 0n, isForced: false, isLost: undefined, wasBlocked: undefined };
 }
 
 export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
@@ -3435,6 +3445,9 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     }
     if (message.isLost !== undefined) {
       writer.uint32(24).bool(message.isLost);
+    }
+    if (message.wasBlocked !== undefined) {
+      writer.uint32(32).bool(message.wasBlocked);
     }
     return writer;
   },
@@ -3476,6 +3489,14 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
             message.isLost = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.wasBlocked = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3496,6 +3517,7 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     message.id = (object.id !== undefined && object.id !== null) ? BigInt(object.id) : 0n;
     message.isForced = object.isForced ?? false;
     message.isLost = object.isLost ?? undefined;
+    message.wasBlocked = object.wasBlocked ?? undefined;
     return message;
   },
 };
@@ -3571,7 +3593,7 @@ export const LeaseExpireCommand: MessageFns<LeaseExpireCommand> = {
 };
 
 function createBaseLeaseGranted(): LeaseGranted {
-  return { id: 0n, grantedIndex: 0n };
+  return { id: 0n, grantedIndex: 0n, silentMs: undefined };
 }
 
 export const LeaseGranted: MessageFns<LeaseGranted> = {
@@ -3587,6 +3609,9 @@ export const LeaseGranted: MessageFns<LeaseGranted> = {
         throw new globalThis.Error("value provided for field message.grantedIndex of type uint64 too large");
       }
       writer.uint32(16).uint64(message.grantedIndex);
+    }
+    if (message.silentMs !== undefined) {
+      writer.uint32(24).uint32(message.silentMs);
     }
     return writer;
   },
@@ -3620,6 +3645,14 @@ export const LeaseGranted: MessageFns<LeaseGranted> = {
             message.grantedIndex = reader.uint64() as bigint;
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.silentMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3641,6 +3674,7 @@ export const LeaseGranted: MessageFns<LeaseGranted> = {
     message.grantedIndex = (object.grantedIndex !== undefined && object.grantedIndex !== null)
       ? BigInt(object.grantedIndex)
       : 0n;
+    message.silentMs = object.silentMs ?? undefined;
     return message;
   },
 };
@@ -4276,7 +4310,7 @@ export const GrantWish: MessageFns<GrantWish> = {
 };
 
 function createBaseGrantReleaseCommand(): GrantReleaseCommand {
-  return { attempt: "", to: "", isLost: undefined };
+  return { attempt: "", to: "", isLost: undefined, isCanceled: undefined };
 }
 
 export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
@@ -4289,6 +4323,9 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
     }
     if (message.isLost !== undefined) {
       writer.uint32(24).bool(message.isLost);
+    }
+    if (message.isCanceled !== undefined) {
+      writer.uint32(32).bool(message.isCanceled);
     }
     return writer;
   },
@@ -4330,6 +4367,14 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
             message.isLost = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isCanceled = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4350,6 +4395,7 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
     message.attempt = object.attempt ?? "";
     message.to = object.to ?? "";
     message.isLost = object.isLost ?? undefined;
+    message.isCanceled = object.isCanceled ?? undefined;
     return message;
   },
 };

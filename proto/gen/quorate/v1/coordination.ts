@@ -285,7 +285,11 @@ export interface GrantReleaseRequest {
     | boolean
     | undefined;
   /** The holder's lease has expired in its client, so events report the lock as lost. Members before 0.7.0 ignore it. */
-  lost?: boolean | undefined;
+  lost?:
+    | boolean
+    | undefined;
+  /** The waiter leaves for another reason than a timeout, so the lock does not count as blocked. Since 0.10.0. */
+  canceled?: boolean | undefined;
 }
 
 /** The result of a release. */
@@ -1321,7 +1325,7 @@ export const GrantNotice: MessageFns<GrantNotice> = {
 };
 
 function createBaseGrantReleaseRequest(): GrantReleaseRequest {
-  return { attempt: "", to: "", ifSurplus: undefined, timedOut: undefined, lost: undefined };
+  return { attempt: "", to: "", ifSurplus: undefined, timedOut: undefined, lost: undefined, canceled: undefined };
 }
 
 export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
@@ -1340,6 +1344,9 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     }
     if (message.lost !== undefined) {
       writer.uint32(40).bool(message.lost);
+    }
+    if (message.canceled !== undefined) {
+      writer.uint32(48).bool(message.canceled);
     }
     return writer;
   },
@@ -1397,6 +1404,14 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
             message.lost = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.canceled = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1419,6 +1434,7 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     message.ifSurplus = object.ifSurplus ?? undefined;
     message.timedOut = object.timedOut ?? undefined;
     message.lost = object.lost ?? undefined;
+    message.canceled = object.canceled ?? undefined;
     return message;
   },
 };

@@ -401,6 +401,12 @@ export interface ClusterEvent {
   user: string;
   /** The index of the log entry that caused the event, or 0 if there is none. It is the same on every member. */
   logIndex: bigint;
+  /** For `grant-stalled`, the kind of object that `lock` names: `lock`, `queue` or `partition-set`. Since 0.10.0. */
+  subject?:
+    | string
+    | undefined;
+  /** Names the stalled part of a set for display, such as `partition 7`. It is visible together with `lock`. */
+  item?: string | undefined;
 }
 
 /** Selects the work to check. */
@@ -431,8 +437,8 @@ export interface StuckWork {
    *   no-consumer         `count` jobs could run, but their queue has no consumer
    *   feed-stalled        changes wait for a feed whose cursor does not advance
    *   partitions-unowned  `count` partitions of a set have no owner
-   *   partitions-failing  the last three runs or more of `count` partitions of a set ended with an error
-   *   election-failing    the last `count` terms of an election ended with an error
+   *   partitions-failing  the runs of `count` partitions of a set keep failing
+   *   election-failing    the last `count` terms of an election failed
    *   lock-blocked        `count` requests have timed out behind one holder, during a minute or more
    *   work-stalled        `count` callbacks have stalled, each within ten minutes of the next
    */
@@ -457,7 +463,23 @@ export interface StuckWork {
     | string
     | undefined;
   /** For `lock-blocked`, the fencing token of the holder. */
-  token?: bigint | undefined;
+  token?:
+    | bigint
+    | undefined;
+  /** The failing or stalled partitions. A response has at most 1,000 of them. Since 0.10.0. */
+  items: StuckItem[];
+}
+
+/** One of the partitions that a problem concerns. */
+export interface StuckItem {
+  /** The number of the partition, in decimal. */
+  name: Buffer;
+  /** The number of its failed runs in a row, or of its stalls. */
+  failures: number;
+  /** The name of the client of the newest failure. */
+  client: string;
+  /** The error of the newest failure. May be empty. */
+  error: string;
 }
 
 /** Selects revisions. */
@@ -2677,6 +2699,8 @@ function createBaseClusterEvent(): ClusterEvent {
     client: "",
     user: "",
     logIndex: 0n,
+    subject: undefined,
+    item: undefined,
   };
 }
 
@@ -2717,6 +2741,12 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
         throw new globalThis.Error("value provided for field message.logIndex of type uint64 too large");
       }
       writer.uint32(72).uint64(message.logIndex);
+    }
+    if (message.subject !== undefined) {
+      writer.uint32(82).string(message.subject);
+    }
+    if (message.item !== undefined) {
+      writer.uint32(90).string(message.item);
     }
     return writer;
   },
@@ -2806,6 +2836,22 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
             message.logIndex = reader.uint64() as bigint;
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.item = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2834,6 +2880,8 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
     message.client = object.client ?? "";
     message.user = object.user ?? "";
     message.logIndex = (object.logIndex !== undefined && object.logIndex !== null) ? BigInt(object.logIndex) : 0n;
+    message.subject = object.subject ?? undefined;
+    message.item = object.item ?? undefined;
     return message;
   },
 };
@@ -2983,6 +3031,7 @@ function createBaseStuckWork(): StuckWork {
     error: "",
     subject: undefined,
     token: undefined,
+    items: [],
   };
 }
 
@@ -3020,6 +3069,9 @@ export const StuckWork: MessageFns<StuckWork> = {
         throw new globalThis.Error("value provided for field message.token of type int64 too large");
       }
       writer.uint32(72).int64(message.token);
+    }
+    for (const v of message.items) {
+      StuckItem.encode(v!, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -3109,6 +3161,14 @@ export const StuckWork: MessageFns<StuckWork> = {
             message.token = reader.int64() as bigint;
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.items.push(StuckItem.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3135,6 +3195,98 @@ export const StuckWork: MessageFns<StuckWork> = {
     message.error = object.error ?? "";
     message.subject = object.subject ?? undefined;
     message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : undefined;
+    message.items = object.items?.map((e) => StuckItem.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStuckItem(): StuckItem {
+  return { name: Buffer.alloc(0), failures: 0, client: "", error: "" };
+}
+
+export const StuckItem: MessageFns<StuckItem> = {
+  encode(message: StuckItem, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.failures !== 0) {
+      writer.uint32(16).uint32(message.failures);
+    }
+    if (message.client !== "") {
+      writer.uint32(26).string(message.client);
+    }
+    if (message.error !== "") {
+      writer.uint32(34).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StuckItem {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStuckItem();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.failures = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StuckItem>): StuckItem {
+    return StuckItem.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StuckItem>): StuckItem {
+    const message = createBaseStuckItem();
+    message.name = object.name ?? Buffer.alloc(0);
+    message.failures = object.failures ?? 0;
+    message.client = object.client ?? "";
+    message.error = object.error ?? "";
     return message;
   },
 };

@@ -25,9 +25,11 @@ export interface WorkOutcome {
   /**
    * What happened. A member ignores the kinds of later releases.
    *
-   *   term-failed        the callback of a term ended with an error
+   *   term-failed        the callback of a term ended with an error, or stalled
    *   term-returned      the callback of a term returned, which ends a series of failures
+   *   term-hanging       the stalled callback of a term still runs. It is repeated, so that a restarted member learns of it
    *   partition-failed   the last `count` runs of a partition with this token ended with an error
+   *   partition-returned the callback of a partition returned after such a failure
    *   lock-stalled       the client aborted a stalled callback that held a lock or a term
    *   partition-stalled  the client aborted the stalled callback of a partition
    *   job-stalled        the client aborted the stalled callback of a queue's job
@@ -48,6 +50,8 @@ export interface WorkOutcome {
   error: string;
   /** The name of the client. A member keeps the first 200 characters. */
   client: string;
+  /** How long the next run of a partition is delayed on purpose, by a backoff or `rebalanceDelay`. Since 0.10.0. */
+  delayMs?: number | undefined;
 }
 
 function createBaseReportRequest(): ReportRequest {
@@ -149,7 +153,17 @@ export const ReportResponse: MessageFns<ReportResponse> = {
 };
 
 function createBaseWorkOutcome(): WorkOutcome {
-  return { kind: "", name: Buffer.alloc(0), partition: 0, token: 0n, count: 0, durationMs: 0, error: "", client: "" };
+  return {
+    kind: "",
+    name: Buffer.alloc(0),
+    partition: 0,
+    token: 0n,
+    count: 0,
+    durationMs: 0,
+    error: "",
+    client: "",
+    delayMs: undefined,
+  };
 }
 
 export const WorkOutcome: MessageFns<WorkOutcome> = {
@@ -180,6 +194,9 @@ export const WorkOutcome: MessageFns<WorkOutcome> = {
     }
     if (message.client !== "") {
       writer.uint32(66).string(message.client);
+    }
+    if (message.delayMs !== undefined) {
+      writer.uint32(72).uint32(message.delayMs);
     }
     return writer;
   },
@@ -261,6 +278,14 @@ export const WorkOutcome: MessageFns<WorkOutcome> = {
             message.client = reader.string();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.delayMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -286,6 +311,7 @@ export const WorkOutcome: MessageFns<WorkOutcome> = {
     message.durationMs = object.durationMs ?? 0;
     message.error = object.error ?? "";
     message.client = object.client ?? "";
+    message.delayMs = object.delayMs ?? undefined;
     return message;
   },
 };

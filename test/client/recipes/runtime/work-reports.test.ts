@@ -3,6 +3,7 @@ import type { AdminRpc } from '../../../../client/admin/rpc.js';
 import type { ClientState } from '../../../../client/calls/caller.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
 import {
+  EARLY_REQUESTS_MAX,
   OUTCOMES_PER_NAME_MAX,
   REPORT_INTERVAL_MS,
   WorkReports,
@@ -53,6 +54,26 @@ describe('WorkReports', () => {
     await clock.advance(10 * REPORT_INTERVAL_MS);
     expect(requests.map(({ length }) => length)).toEqual([1, OUTCOMES_MAX]);
     expect(requests[1]?.filter(({ kind }) => kind === FAILED.kind)).toHaveLength(OUTCOMES_PER_NAME_MAX);
+  });
+
+  it('sends a few returned terms per interval at once, and keeps the longest of repeated failures', async () => {
+    const { clock, reports, requests } = startReports();
+    reports.add(FAILED);
+    await clock.advance(0);
+    for (let token = 1; token <= 10; token += 1) reports.add({ kind: 'term-returned', name: 'election/e', token });
+    expect(requests).toHaveLength(1 + EARLY_REQUESTS_MAX);
+    for (const durationMs of [30_000, 0]) reports.add({ ...FAILED, durationMs });
+    await clock.advance(REPORT_INTERVAL_MS);
+    expect(requests.at(-1)?.at(-1)).toMatchObject({ durationMs: 30_000 });
+  });
+
+  it('repeats a lasting condition once a minute, until it has ended', async () => {
+    const { clock, reports, requests } = startReports();
+    const timer = reports.repeat({ kind: 'term-hanging', name: 'election/e', token: 1 });
+    await clock.advance(150_000);
+    timer?.cancel();
+    await clock.advance(150_000);
+    expect(requests).toHaveLength(2);
   });
 
   it('waits for the end of an outage, and then sends the newest count', async () => {

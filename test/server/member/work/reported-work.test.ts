@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
 import { WorkOutcome } from '../../../../proto/gen/quorate/v1/report.js';
+import { FailingWork, ITEMS_MAX } from '../../../../server/member/work/failing-work.js';
 import { RECORDS_MAX } from '../../../../server/member/work/named-records.js';
 import type { Outcome } from '../../../../server/member/work/outcome.js';
 import { FORWARDED_MAX, ReportedWork } from '../../../../server/member/work/reported-work.js';
@@ -25,9 +26,15 @@ function startMember() {
   const clock = new TestClock();
   const members = [1n, 2n].map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] }));
   const forwarded: Outcome[] = [];
+  const machine = StateMachine.create({ members });
+  const state = () => ({ machine, ageOf: () => 0, heldMs: () => 0 });
+  const failing = new FailingWork(state);
   const work = new ReportedWork({
-    node: { id: 1n, machine: StateMachine.create({ members }) },
+    node: { id: 1n, machine },
     clock,
+    state,
+    failing,
+    expiries: { check: () => undefined },
     blockedLocks: { timedOutLocally: () => undefined },
     onStall: () => undefined,
     send: async (_, outcomes) => {
@@ -41,7 +48,7 @@ function startMember() {
       outcomes.map((one) => ({ ...TERM, ...one })),
       MEMBER,
     );
-  return { clock, work, report, forwarded };
+  return { clock, work, failing, report, forwarded };
 }
 
 describe('ReportedWork', () => {
@@ -63,14 +70,42 @@ describe('ReportedWork', () => {
     expect(work.problems()).toMatchObject([{ count: 3 }]);
   });
 
-  it('sums the failures of successive owners of a partition, unless it has run well in between', async () => {
-    const { clock, work, report } = startMember();
+  it('sums the failures of successive owners of a partition, and names the failing partitions', () => {
+    const { work, report } = startMember();
     report({ ...RUN, token: 1, count: 2 }, { ...RUN, token: 1, count: 2, partition: 1 });
-    report({ ...RUN, token: 2, count: 1 });
-    expect(work.problems()).toMatchObject([{ code: 'partitions-failing', name: 'p', count: 1 }]);
-    await clock.advance(11_000);
     report({ ...RUN, token: 2, count: 1, partition: 1 });
+    expect(work.problems()).toMatchObject([
+      { code: 'partitions-failing', name: 'p', count: 1, items: [{ item: '1', failures: 3, error: 'full' }] },
+    ]);
+  });
+
+  it('keeps failing work for a day without a run, and other failures for ten minutes', async () => {
+    const { clock, work, failing, report } = startMember();
+    const reportedAt = clock.now();
+    report(RUN, { token: 1 }, { token: 2 });
+    await clock.advance(601_000);
+    report({ token: 3 });
+    failing.observe(reportedAt + 24 * 3_600_000 - 1);
+    expect(work.problems()).toMatchObject([{ code: 'partitions-failing' }]);
+    failing.observe(reportedAt + 24 * 3_600_000);
     expect(work.problems()).toEqual([]);
+  });
+
+  it('keeps a limited number of partitions, and still records another set', () => {
+    const { work, report } = startMember();
+    for (const name of ['a', 'b', 'c', 'd'])
+      for (let partition = 0; partition <= ITEMS_MAX.perSet; partition += 1)
+        report({ ...RUN, name: `partitions/${name}`, partition });
+    expect(work.problems().map(({ count }) => count)).toEqual([2_000, 2_000, 2_000, 1]);
+  });
+
+  it('reports stalls until ten minutes after the last one', async () => {
+    const { clock, work, report } = startMember();
+    for (let stalls = 0; stalls < 3; stalls += 1) {
+      report({ kind: 'lock-stalled', name: 'mutex/m' });
+      await clock.advance(599_000);
+    }
+    expect(work.problems()).toMatchObject([{ code: 'work-stalled', count: 3, ageMs: 3 * 599_000 }]);
   });
 
   it('keeps and forwards a rare name among many similar ones, within its limits', async () => {

@@ -18,8 +18,8 @@ describe('the grace period before the lease of a disconnected client expires', (
     disconnects.disconnected(7n, { ...binding, epoch: disconnects.renewed(7n, binding) ?? '' });
 
     for (const ms of [0, 10_000, 80]) confirmAfter(ms);
-    expect([...disconnects.due]).toEqual([]);
+    expect([...disconnects.due.keys()]).toEqual([]);
     confirmAfter(20);
-    expect([...disconnects.due]).toEqual([7n]);
+    expect([...disconnects.due.keys()]).toEqual([7n]);
   });
 });

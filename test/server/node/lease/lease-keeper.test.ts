@@ -157,7 +157,8 @@ describe('lease expiry at the leader', () => {
     await fixture.clock.advance(1);
     fixture.step();
     fixture.step();
-    expect(fixture.log.slice(1)).toEqual([{ kind: 'leaseExpire', term: TERM, leases: [{ id: 1n, grantedIndex: 1 }] }]);
+    const leases = [{ id: 1n, grantedIndex: 1, silentMs: 5000 }];
+    expect(fixture.log.slice(1)).toEqual([{ kind: 'leaseExpire', term: TERM, leases }]);
     const renewal = fixture.request(1n);
     const ttlQuery = fixture.request(1n, false);
     fixture.step();
@@ -209,7 +210,7 @@ describe('lease expiry at the leader', () => {
       fixture.step();
       fixture.apply();
     }
-    expect(fixture.log.slice(before)).toEqual([
+    expect(fixture.log.slice(before)).toMatchObject([
       { kind: 'leaseExpire', term: TERM, leases: leases.slice(0) },
       { kind: 'leaseExpire', term: TERM, leases: leases.slice(1) },
       { kind: 'leaseExpire', term: TERM, leases: leases.slice(2) },
