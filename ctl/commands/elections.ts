@@ -11,7 +11,7 @@ import {
   describeClient,
 } from '../inspect/grants.js';
 import { allAddresses, localReadNote } from '../inspect/members.js';
-import { readRenewals } from '../inspect/leases.js';
+import { readRenewals, type Renewal } from '../inspect/leases.js';
 import { failuresText, readFailingElections, type StuckWork } from '../inspect/stuck.js';
 import { Failure, ignore, ignoreUnimplemented } from '../core/failure.js';
 import type { Column } from '../output/grid.js';
@@ -50,7 +50,7 @@ export const ls: Command = async (call) => {
   const isInUse = ({ fullName }: Election): boolean => inUse.some((election) => election.fullName.equals(fullName));
   const inBackoff = failing.filter((election) => election.name.startsWith(prefix) && !isInUse(election));
   const rows = [...inUse, ...inBackoff].sort((a, b) => a.fullName.compare(b.fullName));
-  return listView<Election>({
+  const view = listView<Election>({
     rows,
     columns: [
       { title: 'NAME', of: ({ name }) => name },
@@ -66,6 +66,8 @@ export const ls: Command = async (call) => {
     none: 'no elections',
     note,
   });
+  // Scripts take a bare name as proof that the election is in use.
+  return { ...view, raw: () => rawLines(inUse.map(({ name }) => name)) };
 };
 
 export const show: Command = async (call) => {
@@ -76,17 +78,27 @@ export const show: Command = async (call) => {
   if (found !== undefined) await warnOfConflict(call);
   const failing = found === undefined ? [] : await failingElections(await call.cluster());
   const [inUse] = found?.queues ?? [];
-  const queue = inUse === undefined ? failing.find((one) => one.name === name) : withFailures(inUse, failing);
-  if (queue === undefined) return showEtcdQueue(call, name, 'election');
-  const leases = queue.granted.map(({ lease }) => lease);
+  if (inUse === undefined) {
+    return showEtcdQueue(call, name, 'election').catch(async (error: unknown) => {
+      // The failures explain why the election is not in use, but scripts rely on the exit code.
+      const failed = failing.find((one) => one.name === name);
+      if (failed !== undefined) await call.output.show(electionView(failed, new Map()));
+      throw error;
+    });
+  }
+  const leases = inUse.granted.map(({ lease }) => lease);
   const renewals = await readRenewals(admin, leases, await allAddresses(await call.cluster()));
-  return {
-    json: { ...electionJson(queue), renewals: Object.fromEntries(renewals) },
-    text: () => queueText(queue, renewals) + failingLine(queue),
-    raw: () => rawLines(queue.granted.map(({ value }) => value)),
-    note: isLocal && found !== undefined ? await localReadNote(admin, found.member) : undefined,
-  };
+  const note = isLocal && found !== undefined ? await localReadNote(admin, found.member) : undefined;
+  return { ...electionView(withFailures(inUse, failing), renewals), note };
 };
+
+function electionView(election: Election, renewals: ReadonlyMap<string, Renewal>): View {
+  return {
+    json: { ...electionJson(election), renewals: Object.fromEntries(renewals) },
+    text: () => queueText(election, renewals) + failingLine(election),
+    raw: () => rawLines(election.granted.map(({ value }) => value)),
+  };
+}
 
 function failingLine({ failing }: Election): string {
   return failing === undefined ? '' : `\n\nFailing: ${oneLine(failuresText(failing))}`;
