@@ -1,10 +1,11 @@
 /** Tests the ES modules of the built client, most of which scripts/client-chunks.ts has merged into chunks. */
 import { execFileSync } from 'node:child_process';
-import { readdir } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { build, type BuildOptions } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import * as sources from '../../client/index.js';
+import { clientEntryPoints } from '../../scripts/entry-points.js';
 
 const root = resolve(import.meta.dirname, '../..');
 const clientPackage = join(root, 'client/dist/package');
@@ -50,6 +51,28 @@ describe('the built client', () => {
       expect(await loadedBy(module)).not.toContain('@grpc/grpc-js');
     },
   );
+
+  // A bundler such as webpack writes a further file for each dynamic import, and some images contain only the main file.
+  it('imports dynamically only the services of client.admin and optional packages', async () => {
+    const entryPoints = clientEntryPoints.map(({ module }) => `dist/${module}.js`);
+    const options = { ...BUNDLE, absWorkingDir: root, entryPoints, outdir: 'unused', packages: 'external' } as const;
+    const { metafile } = await build(options);
+    const imports = Object.values(metafile.inputs).flatMap((input) => input.imports);
+    const dynamic = imports.filter(({ kind }) => kind === 'dynamic-import').map(({ path }) => path);
+    expect(dynamic.toSorted()).toEqual([
+      '@opentelemetry/api',
+      'dist/proto/etcd/cluster.js',
+      'dist/proto/etcd/maintenance.js',
+      'dist/proto/quorate/v1/diagnosis.js',
+      'node-cron',
+    ]);
+  });
+
+  it('has the license of the cron parser that it contains', async () => {
+    const files = (await loadedBy('index.js')).filter((file) => file.startsWith('dist/'));
+    const texts = await Promise.all(files.map((file) => readFile(join(root, file), 'utf8')));
+    expect(texts.join()).toMatch(/The rule parser of node-cron\.\s+## ISC License/);
+  });
 
   // A later import would get the `request` function of a mock library such as nock, which breaks the option `proxy`.
   it('imports node:http at startup', async () => {

@@ -1,5 +1,5 @@
 /**
- * The rule parser of `node-cron`. The build replaces this module with a copy of the parser, so the published packages
+ * The rule parser of `node-cron`. The build copies the parser into `rule-parser.js`, so the published packages
  * need no `node-cron`, which fails to load from a CommonJS bundle.
  */
 import { parse } from 'node-cron';

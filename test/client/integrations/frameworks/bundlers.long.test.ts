@@ -1,7 +1,7 @@
 /** Bundles a program with the defaults of esbuild, webpack and Turbopack, in a project that has no `node-cron`. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -73,10 +73,11 @@ describe.each([
     await expectToRun(outfile);
   });
 
-  it.runIf(needsNightly())('runs as a bundle of webpack, which reports no warning', async () => {
+  it.runIf(needsNightly())('runs from the main file of webpack, which reports no warning', async () => {
     await addPackages(WEBPACK_PACKAGES, project);
-    const args = ['./app.js', '--target=node', '--mode=production', '--fail-on-warnings', `--output-path=${output}`];
+    const args = ['./app.js', '--target=node', '--mode=production', '--fail-on-warnings'];
     await run(join(project, 'node_modules/.bin/webpack'), args, { cwd: project });
+    await copyFile(join(project, 'dist/main.js'), join(output, 'main.js'));
     await expectToRun(join(output, 'main.js'));
   });
 
