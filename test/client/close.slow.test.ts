@@ -213,6 +213,7 @@ async function inTerm(client: Client, use: (term: Term) => Promise<unknown>): Pr
 }
 const election: Rows<Election> & Rows<Term> = {
   abortAfterError: null,
+  recordError: null,
   lead: (client) => () => client.election(fresh()).lead((term) => aborted(term.signal)),
   campaign: (client) => async () => aborted((await client.election(fresh()).campaign()).signal),
   leader: (client) => () => client.election(fresh()).leader(),

@@ -99,7 +99,7 @@ export async function startTimedMember() {
     await admin.auth.enable();
   };
   const metrics = async (): Promise<string> => (await fetch(`${url}/metrics`)).text();
-  return { url, clock, client, freezable, toolsOf, enableAuth, metrics, ...(await toolsOf()) };
+  return { server, url, clock, client, freezable, toolsOf, enableAuth, metrics, ...(await toolsOf()) };
 }
 
 export const tablesOf = ({ blocks }: Screen): Screen['blocks'] => blocks.filter((block) => block.kind === 'table');

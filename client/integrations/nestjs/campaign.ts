@@ -1,11 +1,10 @@
 /** Keeps a `@LeaderOnly` method in its election for as long as the application runs. */
+import { reportProgress } from '../../api/progress.js';
 import { pause } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Term } from '../../recipes/locks/term.js';
-import { reportFailedTerm } from '../../recipes/locks/term-report.js';
-import { traceFailure } from '../../recipes/runtime/callback-trace.js';
 import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
 import { stopWatching } from '../../recipes/runtime/watchdog.js';
@@ -13,6 +12,9 @@ import type { Job } from './find-jobs.js';
 
 /** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
 const RESIGNED_CHECK_MS = 1_000;
+
+/** A term of any copy of this package. The terms of earlier releases lack these methods. */
+type AnyTerm = Partial<Pick<Term, 'recordError' | 'abortAfterError'>>;
 
 /**
  * Campaigns and calls the method once per term, until `signal` aborts or the client closes. Unlike `lead` with `restart`, it never
@@ -27,20 +29,27 @@ export async function campaign(
   const { clock } = client;
   const sleep = (ms: number, until: AbortSignal): Promise<void> => pause(clock, ms, until).catch(() => undefined);
   const isOver = (): boolean => signal.aborted || client.state === 'closed';
+  const idle = async (term: Term): Promise<void> => {
+    const hasStopped = stopWatching(logger, term, `@LeaderOnly ${job.method}`);
+    // The watchdog of another copy of this package cannot be stopped, so it gets reports of progress instead.
+    const progressTimeout = hasStopped ? Infinity : (job.options.progressTimeout ?? Infinity);
+    while (!term.stopSignal.aborted && term.state !== 'released') {
+      if (progressTimeout < Infinity) reportProgress(term);
+      await sleep(Math.min(RESIGNED_CHECK_MS, progressTimeout / 2), term.stopSignal);
+    }
+  };
   const serve = async (term: Term): Promise<void> => {
     try {
       if (!term.stopSignal.aborted) await job.call(term);
-      if (!term.stopSignal.aborted) stopWatching(logger, term, `@LeaderOnly ${job.method}`);
       // The method may have started work that runs in the background, so the term continues.
-      while (!term.stopSignal.aborted && term.state !== 'released') await sleep(RESIGNED_CHECK_MS, term.stopSignal);
+      if (!term.stopSignal.aborted) await idle(term);
     } catch (error) {
       if (!isAbortError(error, term.stopSignal)) {
-        traceFailure(term, error);
+        const anyTerm: AnyTerm = term;
+        const staysCandidate = !isOver() && !term.isStopped;
+        anyTerm.recordError?.(error, staysCandidate);
         logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
-        if (!isOver() && !term.isStopped) {
-          if (term.state !== 'lost') reportFailedTerm(term, error);
-          term.abortAfterError();
-        }
+        if (staysCandidate) anyTerm.abortAfterError?.();
       }
     }
     // Background work must stop before another instance can lead.

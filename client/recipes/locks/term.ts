@@ -11,7 +11,9 @@ import { checkBytesOfAnyRealm } from '../../api/requests.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Guard } from '../../wire/txn-wire.js';
+import { traceFailure } from '../runtime/callback-trace.js';
 import type { Grant, GrantState } from './grant.js';
+import { reportFailedTerm } from './term-report.js';
 
 /** One period of leadership, which is unrelated to Raft terms. The client's terms have the type {@link FullTerm}. */
 export class Term {
@@ -122,6 +124,14 @@ export class Term {
   stop(): void {
     this.#isStopped = true;
     this.#ending?.abort(stillHeld('the client is closing'));
+  }
+  /**
+   * @internal @hidden Traces and reports an error that the callback catches itself. It is a method because the callback
+   * can come from another copy of this package, which does not know this term.
+   */
+  recordError(error: unknown, staysCandidate: boolean): void {
+    traceFailure(this, error);
+    if (staysCandidate && this.state !== 'lost') reportFailedTerm(this, error);
   }
   /**
    * @internal @hidden Aborts the signals after an error of the callback, if its process stays a candidate. Work that the

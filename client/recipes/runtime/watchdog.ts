@@ -83,12 +83,13 @@ export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Wat
 
 /**
  * Ends the `progressTimeout` of a callback that has returned but keeps its term or partition. Work that it has left running
- * is not watched, so a further report of progress causes a warning.
+ * is not watched, so a further report of progress causes a warning. Returns false if this copy of the package does not watch it.
  */
-export function stopWatching(logger: Logger, handle: object, work: string): void {
+export function stopWatching(logger: Logger, handle: object, work: string): boolean {
   const watchdog = watchdogs.get(handle);
-  if (watchdog === undefined) return;
+  if (watchdog === undefined) return false;
   watchdog.cancel();
   const message = `${work} reports progress after it has returned. progressTimeout applies only until then, so await the work`;
   onProgress(handle, () => warnOnce(logger, 'progress after return', message));
+  return true;
 }
