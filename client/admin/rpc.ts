@@ -136,7 +136,8 @@ export class AdminRpc {
         const call = { path: `/${service.fullName}/${method.name}`, body, isWrite, signal: own, deadlineAt };
         return endpoint === undefined ? this.#failOver(call) : this.#attempt(call, endpoint);
       }).catch((error: unknown) => {
-        throw describeTimeout(error, `the RPC ${method.name}`, options.timeout ?? this.#deps.timeoutMs);
+        const { clock, timeoutMs } = this.#deps;
+        throw describeTimeout(error, `the RPC ${method.name}`, options.timeout ?? timeoutMs, { clock });
       });
       return { response: decode(method, bytes, member, isWrite) as never, endpoint: member };
     };

@@ -5,11 +5,13 @@
  * for one more promise.
  */
 import { secondsHint } from '../core/durations.js';
-import { withoutOrigin } from '../core/error-origin.js';
+import { nextSerial, withOrigin } from '../core/error-origin.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
 import type { CallOptions } from './call-options.js';
 
 export interface FailureSource {
+  readonly clock: Clock;
   /** Returns the client's last connection or login failure, or undefined if the client has recovered from it. */
   readonly lastFailure?: () => string | undefined;
   readonly state?: () => string;
@@ -50,19 +52,22 @@ export function describeWaits<Api extends object>(
       const { timeout, signal } = (args[position] ?? {}) as CallOptions;
       return method.apply(this, args).catch((error: unknown) => {
         if (error === signal?.reason || !isOwnTimeout(error)) throw error;
-        const deps = depsOf(this);
-        const named = describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this), deps) as QuorateError;
-        // The timeout of a connected client is a failure of the work, even after a pause or an outage.
-        throw deps.state?.() === 'connected' ? withoutOrigin(named) : named;
+        throw describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this), depsOf(this));
       });
     }
     Reflect.set(prototype, name, Object.defineProperty(described, 'name', { value: name }));
   }
 }
 
-/** Returns a copy of a timeout error that names the call. An outer call replaces the name of an inner one. */
-export function describeTimeout(error: unknown, call: string, timeoutMs: number, source: FailureSource = {}): unknown {
+/** Returns a copy of a timeout error that names the call, and records its origin. An outer call replaces an inner one. */
+export function describeTimeout(error: unknown, call: string, timeoutMs: number, source: FailureSource): unknown {
   if (!isOwnTimeout(error)) return error;
+  const kind = source.state?.() === 'connected' ? 'connectedTimeout' : 'unavailable';
+  const timeout = { failedAt: source.clock.now(), timeoutMs };
+  return withOrigin(withCall(error, call, timeoutMs, source), { kind, serial: nextSerial(), timeout });
+}
+
+function withCall(error: QuorateError, call: string, timeoutMs: number, source: FailureSource): unknown {
   if (timeoutMs === Infinity) return withLastFailure(error, source);
   // The SDK passes its remaining time to inner calls, which is rarely a whole number, and at least 1.
   const hint = Number.isInteger(timeoutMs) && timeoutMs > 1 ? secondsHint(timeoutMs) : undefined;
@@ -70,7 +75,7 @@ export function describeTimeout(error: unknown, call: string, timeoutMs: number,
   return withText(error, appendFailure(`${call} (timeout: ${Math.round(timeoutMs)} ms): ${reason}`, source));
 }
 
-/** Like `describeTimeout`, without the name of the call. */
+/** Adds only the client's last connection failure to a timeout error. */
 export function withLastFailure(error: unknown, source: FailureSource): unknown {
   if (!isOwnTimeout(error)) return error;
   const text = error.message.replace(`${error.code}: `, '');

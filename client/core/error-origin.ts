@@ -4,10 +4,18 @@
  */
 
 export interface Origin {
-  /** A `stealLoss` is the loss of a lock that was acquired with `steal`. */
-  readonly kind: 'loss' | 'stealLoss' | 'unavailable';
-  /** A loss has the number of its lock or lease. An `unavailable` error gets a number when it is created. */
+  /** A `stealLoss` is the loss of a lock that was acquired with `steal`. A `connectedTimeout` shows no outage. */
+  readonly kind: 'loss' | 'stealLoss' | 'unavailable' | 'connectedTimeout';
+  /** A loss has the number of its lock or lease. Any other error gets a number when it is created. */
   readonly serial: number;
+  /** Set if the error is the timeout of a call of the application. */
+  readonly timeout?: CallTimeout;
+}
+
+export interface CallTimeout {
+  /** The monotonic time at which the call rejected. */
+  readonly failedAt: number;
+  readonly timeoutMs: number;
 }
 
 const origins = new WeakMap<object, Origin>();
@@ -25,12 +33,6 @@ export function originOf(error: unknown): Origin | undefined {
 /** Records `origin`, if there is one and `error` is an object. Returns `error`. */
 export function withOrigin<Thrown>(error: Thrown, origin: Origin | undefined): Thrown {
   if (origin !== undefined && typeof error === 'object' && error !== null) origins.set(error, origin);
-  return error;
-}
-
-/** Records that `error` is due to neither a loss nor an outage. Returns `error`. */
-export function withoutOrigin<Thrown extends object>(error: Thrown): Thrown {
-  origins.delete(error);
   return error;
 }
 

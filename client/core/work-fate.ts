@@ -8,10 +8,11 @@ export type WorkKind = 'job' | 'batch' | 'partition' | 'cronRun' | 'once' | 'ter
  * - `loss`: the callback no longer owns its work.
  * - `stop`: the error is the reason of a stop. `afterStop`: it is another error, and follows a stop.
  * - `outage`: the error shows that the callback's client could not reach the cluster.
+ * - `pause`: the error is a timeout that a pause of the callback's process explains.
  * - `reportedLoss`: the callback has lost a lock that it acquired itself, or a fence has rejected it during an outage.
  * - `stealLoss`: it replaces `reportedLoss` if the callback acquired that lock with `steal`.
  */
-export type Cause = 'loss' | 'stop' | 'afterStop' | 'outage' | 'reportedLoss' | 'stealLoss';
+export type Cause = 'loss' | 'stop' | 'afterStop' | 'outage' | 'pause' | 'reportedLoss' | 'stealLoss';
 
 /**
  * - `interrupted`: the work is unfinished, and may run again without using an attempt.
@@ -26,8 +27,8 @@ const EXCUSES_MAX = 10;
 const FATES: { readonly [Kind in WorkKind]: { readonly [Key in Cause]?: ErrorFate } } = {
   // The cluster refuses to record the failure of a lost job. After a `stealLoss`, another run would steal the lock back
   // from the job that has superseded this one.
-  job: { stop: 'interrupted', afterStop: 'excused', outage: 'excused', reportedLoss: 'excused' },
-  batch: { loss: 'interrupted', outage: 'excused', reportedLoss: 'excused', stealLoss: 'excused' },
+  job: { stop: 'interrupted', afterStop: 'excused', outage: 'excused', pause: 'excused', reportedLoss: 'excused' },
+  batch: { loss: 'interrupted', outage: 'excused', pause: 'excused', reportedLoss: 'excused', stealLoss: 'excused' },
   // A failed partition starts again too, with a warning.
   partition: { afterStop: 'interrupted' },
   // A scheduled time starts at most `1 + retries` runs.
@@ -35,7 +36,13 @@ const FATES: { readonly [Kind in WorkKind]: { readonly [Key in Cause]?: ErrorFat
   // The caller receives every error.
   once: {},
   term: { loss: 'interrupted', reportedLoss: 'excused', stealLoss: 'excused' },
-  graceTerm: { loss: 'interrupted', reportedLoss: 'excused', stealLoss: 'excused', outage: 'interrupted' },
+  graceTerm: {
+    loss: 'interrupted',
+    reportedLoss: 'excused',
+    stealLoss: 'excused',
+    outage: 'interrupted',
+    pause: 'excused',
+  },
 };
 
 /** Returns the mildest fate that any of `causes` has. `excuses` counts the earlier `excused` errors of the same work. */

@@ -1,4 +1,4 @@
-/** Recognizes the errors with which an outage or a lost lock, rather than a fault of the work, ends a callback. */
+/** Recognizes the errors with which an outage, a pause or a lost lock, rather than a fault of the work, ends a callback. */
 import type { Lease } from '../../api/lease.js';
 import type { ClientState } from '../../calls/caller.js';
 import { type Origin, originOf } from '../../core/error-origin.js';
@@ -7,10 +7,18 @@ import { isInGrace } from '../../core/outage-options.js';
 import { isQuorateError, isUnavailable } from '../../core/quorate-error.js';
 import { isStaleClaim } from '../../core/sql-state.js';
 import type { Cause } from '../../core/work-fate.js';
+import type { Clock } from '../../lib/clock.js';
+import type { PauseMonitor } from './pause-monitor.js';
+
+interface CauseDeps {
+  readonly clock: Clock;
+  readonly state: () => ClientState;
+  readonly tasks: { readonly pauses: PauseMonitor };
+}
 
 /** Returns the causes that `error` carries. Its callback runs under `lease`, and started at the serial number `started`. */
-export function carriedCauses(error: unknown, state: ClientState, lease: Lease, started: number): readonly Cause[] {
-  const isConnected = state === 'connected';
+export function carriedCauses(deps: CauseDeps, error: unknown, lease: Lease, started: number): readonly Cause[] {
+  const isConnected = deps.state() === 'connected';
   const chain = withCauses(error);
   const hasTimedOutBehindHolder = chain.some((one) => isQuorateError(one) && one.timeoutReason === 'held');
   const aroseInside = (one: unknown, kind: Origin['kind']): boolean => {
@@ -30,11 +38,17 @@ export function carriedCauses(error: unknown, state: ClientState, lease: Lease, 
     const isTimeoutWhileConnected = isConnected && one.code === 'DEADLINE_EXCEEDED';
     return !isTimeoutWhileConnected;
   };
+  const isDueToPause = (one: unknown): boolean => {
+    const origin = originOf(one);
+    if (origin?.timeout === undefined || origin.serial < started) return false;
+    return deps.tasks.pauses.explains(origin.timeout, deps.clock.now());
+  };
   // A connected client learns of a loss from the cluster. Its stale token may be permanent, as after a loss of data.
   const isLoss = (one: unknown): boolean =>
     aroseInside(one, 'loss') || (!isConnected && (isQuorateError(one, 'FENCED') || isStaleClaim(one)));
   const causes: Cause[] = [];
   if (chain.some(isOutage)) causes.push('outage');
+  if (chain.some(isDueToPause)) causes.push('pause');
   if (chain.some((one) => aroseInside(one, 'stealLoss'))) causes.push('stealLoss');
   else if (chain.some(isLoss)) causes.push('reportedLoss');
   return causes;

@@ -82,6 +82,7 @@ export async function runHeld<Result>(
   const started = nextSerial();
   const tracer = traceCallback(work.traced);
   const call = tracer === undefined ? callback : (): Result => tracer.run(callback);
+  deps.tasks.pauses.onCallbackStarted(deps);
   try {
     const result = await (name === undefined ? call() : deps.tasks.ownCallbacks.run(name, lease, call));
     deps.tasks.checkReturn(work.task);
@@ -89,7 +90,7 @@ export async function runHeld<Result>(
     return { fate: 'done', result };
   } catch (error) {
     tracer?.failed(error);
-    const carried = carriedCauses(error, deps.state(), lease, started);
+    const carried = carriedCauses(deps, error, lease, started);
     const classify = (): Thrown => {
       const causes = carried.concat(work.causeOf?.(error) ?? []);
       return { fate: fateOf(kind, causes, work.excuses), error, causes };
@@ -99,5 +100,7 @@ export async function runHeld<Result>(
     if (lease.isInGrace && classify().fate === 'failed' && wouldLossExcuse)
       await outlastGrace(lease, work.owner.stopSignal);
     return classify();
+  } finally {
+    deps.tasks.pauses.onCallbackEnded();
   }
 }

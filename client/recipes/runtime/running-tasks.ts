@@ -9,6 +9,7 @@ import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { CloseCalls } from './close-calls.js';
 import { OwnCallbacks } from './own-callbacks.js';
+import { PauseMonitor } from './pause-monitor.js';
 import { SignalHandlers } from './signal-handlers.js';
 import { stopReason } from './stopping.js';
 
@@ -67,6 +68,7 @@ export class RunningTasks {
   readonly closeCalls = new CloseCalls<Task>();
   readonly ownCallbacks = new OwnCallbacks();
   readonly abandoned = new AbandonedCallbacks();
+  readonly pauses = new PauseMonitor();
   readonly #running = new Set<Task>();
   /** The tasks that only start callbacks. */
   readonly #workers = new WeakSet<Task>();

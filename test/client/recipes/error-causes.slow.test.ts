@@ -1,4 +1,4 @@
-/** Tests that a loss or an outage is no failure of the work, wherever its error arose, and that other errors are. */
+/** Tests that a loss, an outage or a pause is no failure of the work, wherever its error arose, and that other errors are. */
 import { describe, expect, it } from 'vitest';
 import { type Client, put, QuorateError } from '../../../client/index.js';
 import { aborted, never, startWithClients, waitFor } from '../fixture.js';
@@ -49,13 +49,32 @@ async function setUp(recipe: Recipe, options: object) {
     cluster.heal();
   };
   const steal = () => other.locks.request('inner', { steal: true }, () => undefined);
-  return { cluster, client, sleep, run, faults: { outage, isolation, steal } };
+  const pause = async (ms: number): Promise<void> => {
+    cluster.pause(client);
+    await sleep(ms);
+    cluster.resume(client);
+  };
+  /** Pauses the client for longer than its timeout, while `call` is pending. */
+  const block = (call: Promise<unknown>): Promise<unknown> => {
+    void pause(6_000);
+    return call;
+  };
+  return { cluster, client, sleep, run, pause, block, faults: { outage, isolation, steal } };
 }
 const [REPEATED, FAILED] = [
   { runs: 2, hasFailed: false },
   { runs: 1, hasFailed: true },
 ];
 const throwOwn = (): Promise<never> => Promise.reject(new Error('the connection was terminated'));
+const noFault = async (): Promise<void> => undefined;
+
+const REQUESTS: Record<string, (client: Client) => Promise<unknown>> = {
+  'kv.put': (client) => client.kv.put('k', 'v'),
+  'kv.scan': (client) => client.kv.scan({ prefix: 'k' })[Symbol.asyncIterator]().next(),
+  'counter.add': (client) => client.counter('c').add(1),
+  transact: (client) => client.transact((tx) => tx.get('k')),
+  'locks.request': (client) => client.locks.request('inner', { timeout: 5_000 }, () => undefined),
+};
 
 const NESTED: Record<string, (client: Client) => Promise<unknown>> = {
   'hangs in locks.request': (client) => client.locks.request('inner', never),
@@ -84,7 +103,7 @@ describe.each(Object.entries(RECIPES))('a %s', (kind, recipe: Recipe) => {
       await faults.steal();
       await client.txn().require(lock).then(put('k', 'v')).commit();
     };
-    expect(await run(body, async () => undefined)).toEqual(REPEATED);
+    expect(await run(body, noFault)).toEqual(REPEATED);
   });
 
   it('fails with the loss of a lock that it has stolen only if it is a job', async () => {
@@ -93,14 +112,68 @@ describe.each(Object.entries(RECIPES))('a %s', (kind, recipe: Recipe) => {
     expect(await run(body, faults.steal)).toEqual(kind === 'job' ? FAILED : REPEATED);
   });
 
-  it('fails with a timeout that passes in a pause of its process', async () => {
-    const { cluster, client, run } = await setUp(recipe, {});
-    const pause = async (): Promise<void> => {
-      cluster.pause(client);
-      await cluster.advance(5_500);
-      cluster.resume(client);
-    };
-    expect(await run(() => client.barrier('b').enter({ count: 2, timeout: 3_000 }), pause)).toEqual(FAILED);
+  describe('whose process is paused', () => {
+    // Without `outageGrace`, every timeout ends `lead`.
+    const options = { ttl: 60_000, ...(kind === 'term' && GRACE) };
+
+    it.each([
+      { pauseMs: 5_500, timeout: 3_000, expected: REPEATED },
+      { pauseMs: 5_500, timeout: 8_000, expected: REPEATED },
+      { pauseMs: 1_000, timeout: 1_000, expected: REPEATED },
+      { pauseMs: 600, timeout: 500, expected: FAILED },
+      { pauseMs: 2_000, timeout: 5_000, expected: FAILED },
+    ])('for $pauseMs ms in a wait of $timeout ms ends with $expected', async ({ pauseMs, timeout, expected }) => {
+      const { cluster, client, run, pause } = await setUp(recipe, options);
+      const body = () => client.barrier('b').enter({ count: 2, timeout });
+      expect(await run(body, () => cluster.advanceUntil(pause(pauseMs)))).toEqual(expected);
+    });
+
+    it.each(Object.entries(REQUESTS))('runs again after the timeout of %s', async (_name, request) => {
+      const { client, run, block } = await setUp(recipe, options);
+      expect(await run(() => block(request(client)), noFault)).toEqual(REPEATED);
+    });
+
+    it('runs again if it wraps the timeout after a cleanup with another pause', async () => {
+      const { client, sleep, run, block } = await setUp(recipe, options);
+      const body = () =>
+        block(client.kv.get('k')).catch(async (cause: unknown) => {
+          await sleep(8_000);
+          await block(sleep(7_000));
+          throw new Error('the export has failed', { cause });
+        });
+      expect(await run(body, noFault)).toEqual(REPEATED);
+    });
+
+    it('fails with its own error', async () => {
+      const { client, run, block } = await setUp(recipe, options);
+      expect(await run(() => block(client.kv.get('k')).catch(throwOwn), noFault)).toEqual(FAILED);
+    });
+
+    it('fails with the timeout of a call that starts after the pause', async () => {
+      const { client, sleep, run, block } = await setUp(recipe, options);
+      const body = () => block(sleep(6_000)).then(() => client.barrier('b').enter({ count: 2, timeout: 1_000 }));
+      expect(await run(body, noFault)).toEqual(FAILED);
+    });
+
+    it('fails with a timeout that has passed just before the pause', async () => {
+      const { client, sleep, run, block } = await setUp(recipe, options);
+      const body = async (): Promise<void> => {
+        try {
+          await client.barrier('b').enter({ count: 2, timeout: 1_100 });
+        } finally {
+          await block(sleep(6_100));
+        }
+      };
+      expect(await run(body, noFault)).toEqual(FAILED);
+    });
+
+    it('fails after 10 repetitions if every run blocks the event loop', async () => {
+      const { cluster, client, block } = await setUp(recipe, options);
+      let runs = 0;
+      const hasFailed = await recipe(client, () => ((runs += 1), block(client.kv.get('k'))), options);
+      await cluster.advance(100_000);
+      expect({ runs, hasFailed: await hasFailed() }).toEqual({ runs: 11, hasFailed: true });
+    });
   });
 
   it('fails with a timeout that passes after its client has reconnected', async () => {
@@ -143,6 +216,11 @@ describe.each(Object.entries(RECIPES))('a %s', (kind, recipe: Recipe) => {
     const { sleep, run, faults } = await setUp(recipe, GRACE);
     expect(await run(() => sleep(13_000).then(throwOwn), faults.outage)).toEqual(FAILED);
   });
+});
+
+it('ends lead without outageGrace after a timeout in a pause', async () => {
+  const { client, run, block } = await setUp(RECIPES.term, { ttl: 60_000 });
+  expect(await run(() => block(client.kv.get('k')), noFault)).toEqual(FAILED);
 });
 
 it.each([
