@@ -1,4 +1,5 @@
 /** The callback of every recipe: it acts out a behavior, and records what happens. */
+import { takeDueBlock, writeInBlock } from './blocks.js';
 import { checkLoss, checkOwnership, checkStart, type Invocation } from './checks.js';
 import { closeAfterWork, registerCloser } from './closers.js';
 import { APPROVAL_KEY } from './inputs.js';
@@ -76,6 +77,8 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
     await pause(ms);
     if (app.isTornDown) return;
     if (obeys) obeyed[obeys]?.throwIfAborted();
+    const blockMs = takeDueBlock(world, call);
+    if (blockMs !== undefined) await writeInBlock(world, call, blockMs);
     if (step) await takeStep(world, call, step);
     if (behavior.reports || world.isCalm) reportProgress(world, call);
   };

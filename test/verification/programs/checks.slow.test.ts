@@ -5,7 +5,7 @@ import type { Client } from '../../../client/index.js';
 import { testCluster, type TestProcess } from '../../../testing/index.js';
 import { compare } from './baseline.js';
 import { drawPlan } from './draw.js';
-import { ABORT, correct, planOf, STALLS } from './fixture.js';
+import { ABORT, BLOCK, correct, planOf, STALLS } from './fixture.js';
 import { forRelease } from './options.js';
 import { CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan } from './plan.js';
 import type { Product } from './product.js';
@@ -72,6 +72,7 @@ const around = (wrap: (call: () => Promise<unknown>) => Promise<unknown>): Bug =
 const swallowsErrors = around((call) => call().catch(() => 0));
 const runsTwice = around((call) => call().then(call));
 const failsAfterWork = around((call) => call().then(() => Promise.reject(new Error('bug'))));
+const replacesErrors = around((call) => call().catch(() => Promise.reject(new Error('bug'))));
 const locksPrivately: Bug = (client, { name }) => patch<Client['mutex']>(client, 'mutex', (mutex) => () => mutex(name));
 const givesUp = inRecipes(
   (run, { sleep }) =>
@@ -120,6 +121,7 @@ describe('the checks', () => {
     [['starts-unheld'], runsTwice, planOf('mutex', { end: 'commit' })],
     [['beside-itself'], around((call) => Promise.all([call(), call()])), planOf('queue')],
     [['healthy-job-dead'], failsAfterWork, planOf('queue', {}, { attempts: 1 })],
+    [['healthy-job-dead'], replacesErrors, planOf('queue', {}, { attempts: 1 }, BLOCK)],
     [['finished-run-unrecorded'], failsAfterWork, planOf('cron')],
     [['unexpected-error', 'result-lost-in-grace'], failsAfterWork, planOf('mutex', {}, { outageGrace: LONG_GRACE_MS })],
     [['service-ends'], givesUp, planOf('queue')],

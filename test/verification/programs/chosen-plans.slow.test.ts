@@ -1,6 +1,6 @@
 /** Checks the recipes with hand-written plans, for cases that few seeds draw. */
 import { describe, expect, it } from 'vitest';
-import { ABORT, correct, planOf, STALLS } from './fixture.js';
+import { ABORT, BLOCK, correct, planOf, STALLS } from './fixture.js';
 import { type Fault, WITH_CALLBACK } from './plan.js';
 import { runPlan } from './run.js';
 
@@ -16,6 +16,18 @@ describe('a loop that an error has left running', () => {
     const plan = planOf('lead', { ms: 24_000, nest: 'request', loop }, { ttl: 30_000, restart }, losesNestedLock);
     const { findings, timeline } = await runPlan(correct, plan);
     expect(timeline.join('\n')).toContain('campaigns again');
+    expect(findings).toEqual([]);
+  });
+});
+
+describe('a write that times out in a blocked process', () => {
+  it.each([
+    ['queue', { attempts: 1 }],
+    ['feed', {}],
+    ['lead', { outageGrace: 10_000 }],
+  ] as const)('is no failure of the work: %s', async (recipe, options) => {
+    const { findings, timeline } = await runPlan(correct, planOf(recipe, {}, options, BLOCK));
+    expect(timeline.join('\n')).toContain('DEADLINE_EXCEEDED (connected)');
     expect(findings).toEqual([]);
   });
 });

@@ -25,17 +25,25 @@ import {
 /** Services share a cluster, whose start and heartbeats would otherwise be most of the cost. */
 const SERVICES = 8;
 const FAULTS_MAX = 4;
+/** The defaults of the client. */
+const CALL_TIMEOUT_MS = 5_000;
+const TTL_MS = 10_000;
+/** The usual time until a callback starts a block. */
+const BLOCK_DELAY_MS = 2_000;
 
 export function drawPlan(seed: number): Plan {
   const random = streamOf(seed, 'program');
   // A `close` stops all services of its process, so at most one service calls it.
   const hasCloser = chance(random, 0.3);
+  const members = chance(random, 0.08) ? 3 : 1;
+  const processes = pick(random, [1, 2, 2, 2, 3]);
+  const faults = chance(random, hasCloser ? 0.3 : 0.8) ? drawOverlappingFaults(random) : drawScatteredFaults(random);
   return {
     seed,
-    members: chance(random, 0.08) ? 3 : 1,
-    processes: pick(random, [1, 2, 2, 2, 3]),
+    members,
+    processes,
     services: Array.from({ length: SERVICES }, (_, index) => drawService(seed, `s${index}`, hasCloser && index === 0)),
-    faults: chance(random, hasCloser ? 0.3 : 0.8) ? drawOverlappingFaults(random) : drawScatteredFaults(random),
+    faults: withBlock(streamOf(seed, 'block'), faults),
   };
 }
 
@@ -110,6 +118,18 @@ function drawScatteredFaults(random: Random): Fault[] {
     const ms = kind === 'down' && chance(random, 0.05) ? 320_000 : pick(random, [1_500, 6_000, 10_000, 24_000]);
     return drawFault(random, [kind], at, ms + random.below(ms / 2));
   });
+}
+
+/**
+ * Sometimes starts with a pause between the call timeout and the TTL. The other faults then follow it, because an outage would
+ * excuse its timeouts anyway. It has its own random stream, so that recorded seeds keep their other draws.
+ */
+function withBlock(random: Random, faults: readonly Fault[]): readonly Fault[] {
+  if (!chance(random, 0.25)) return faults;
+  // The time since the last renewal counts toward the TTL too, so most long pauses would only lose the lease.
+  const ms = CALL_TIMEOUT_MS + random.below(1 + random.below(TTL_MS - CALL_TIMEOUT_MS));
+  const block = drawFault(random, ['block'], 0, ms);
+  return [block, ...faults.map((fault) => ({ ...fault, at: fault.at + ms + BLOCK_DELAY_MS }))];
 }
 
 function drawFault(random: Random, kinds: readonly FaultKind[], at: number, ms: number): Fault {

@@ -12,7 +12,7 @@ export function mayBeEvicted(plan: Plan, { options }: Service): boolean {
 
 /** Contract, Work during an outage: "A process that alone is cut off or paused loses its work after the TTL, also with `outageGrace`." */
 export function mayLoseOwnership(plan: Plan, service: Service): boolean {
-  return mayBeEvicted(plan, service) || hasFault(plan, 'isolate', 'pause');
+  return mayBeEvicted(plan, service) || hasFault(plan, 'isolate', 'pause', 'block');
 }
 
 /** Contract, Timeouts during an outage: "In a paused process, timeouts and signals are late by the length of the pause." */
@@ -87,14 +87,14 @@ export function mayLeaveElection({ recipe, options }: Service, error: unknown): 
 }
 
 /**
- * Contract, Work during an outage: "A call that times out while its client is connected, as after a pause, is a failure of the work."
+ * Contract, Work during an outage: "A call that times out while its client is connected is a failure of the work, unless a pause explains the timeout."
  * Contract, Work during an outage: "A job also fails if it has lost a lock that it acquired with `steal`."
  * Contract, Stalled callbacks: "A stall is a failure of the work, even if the callback returns afterward."
  */
 export function isFailureOfWork(call: Call, now: number): boolean {
   return (
     isCallbackFailure(call.error) ||
-    call.hasTimedOutConnected === true ||
+    (call.hasTimedOutConnected === true && call.hasTimedOutInBlock !== true) ||
     call.isSuperseded === true ||
     hasTimedOut(call, now)
   );

@@ -1,6 +1,7 @@
 /** Applies the faults of a plan. */
 import type { TestMember } from '../../../testing/index.js';
 import { retire } from './app.js';
+import { prepareBlock } from './blocks.js';
 import { queueOf } from './inputs.js';
 import type { Fault } from './plan.js';
 import type { App, World } from './world.js';
@@ -14,9 +15,11 @@ export async function applyFaults(world: World): Promise<void> {
   const agenda = world.plan.faults.flatMap((fault) => {
     let repair: Repair;
     const at = world.now + fault.at;
+    // A block waits for a callback for at most its own length, and then takes that long again.
+    const ms = fault.kind === 'block' ? 2 * fault.ms : fault.ms;
     return [
       { at, action: () => void (repair = inject(world, fault)) },
-      { at: at + fault.ms, action: () => repair?.() },
+      { at: at + ms, action: () => repair?.() },
     ];
   });
   for (const { at, action } of agenda.sort((a, b) => a.at - b.at)) {
@@ -41,6 +44,8 @@ function inject(world: World, fault: Fault): Repair {
       return cluster.partition(cluster.members);
     case 'leaderKill':
       return crash(world, leaders(world));
+    case 'block':
+      return prepareBlock(world, fault);
     case 'steal':
       return steal(world);
     case 'revoke':

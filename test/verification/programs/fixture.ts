@@ -19,6 +19,7 @@ export const correct: Product = {
 
 export const STALLS: Options = { progressTimeout: 3_000 };
 export const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
+export const BLOCK: Fault = { kind: 'block', at: 0, ms: 6_000, target: 0 };
 
 export function planOf(
   recipe: Recipe,

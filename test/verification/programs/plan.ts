@@ -63,7 +63,8 @@ export interface Service {
 export const OUTAGES = ['down', 'quorum', 'path'] as const;
 export const STOPS = ['abort', 'close', 'kill'] as const;
 export const DISRUPTIONS = ['isolate', 'pause', 'steal', 'revoke', 'leaderKill', 'dropReply'] as const;
-export type FaultKind = (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS)[number];
+/** A `block` is a pause that starts during a write of a callback, because few requests are pending at any fixed time. */
+export type FaultKind = (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS)[number] | 'block';
 
 export interface Fault {
   readonly kind: FaultKind;

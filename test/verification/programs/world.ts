@@ -75,6 +75,8 @@ export interface Call extends Work {
   isSuccess?: boolean;
   /** The callback has ended with the timeout of a call, while its client was connected. */
   hasTimedOutConnected?: boolean;
+  /** The write that the callback sent before a `block` has timed out. */
+  hasTimedOutInBlock?: boolean;
   /** A callback with a higher token has started during this one. */
   wasOvertaken?: boolean;
   /** The signal has aborted because of `progressTimeout`. */
@@ -115,6 +117,8 @@ export class World {
   /** From this time on, no fault is active, and all callbacks are short and correct. */
   calmAt = Infinity;
   firstFaultAt = Infinity;
+  /** The `block` fault that waits for a callback of its service. */
+  dueBlock: { readonly service: ServiceRun; readonly ms: number; readonly startsBy: number } | undefined;
   /** True after the checks of the recovery. */
   isEnding = false;
 
