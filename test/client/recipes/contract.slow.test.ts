@@ -326,13 +326,16 @@ describe.each(column('run'))('client.%s, which runs a callback under a lock,', (
     expect([...timers]).toEqual([]);
   });
 
-  it('leaves no timer when the callback outlasts client.close', async () => {
-    const timers = trackTimers();
-    await start(never);
-    await within(1_500, client.close({ timeout: 500 }));
-    await cluster.advance(1);
-    expect([...timers]).toEqual([]);
-  });
+  it.each([{}, { progressTimeout: 60_000 }])(
+    'leaves no timer when the callback outlasts client.close: %j',
+    async (options) => {
+      const timers = trackTimers();
+      await start(never, options);
+      await within(1_500, client.close({ timeout: 500 }));
+      await cluster.advance(1);
+      expect([...timers]).toEqual([]);
+    },
+  );
 
   it.each(['CLOSED', 'CANCELED'])('starts no callback after a stop with %s, and ends a waiting call', async (code) => {
     const holder = await cluster.connect('holder');

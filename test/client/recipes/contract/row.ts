@@ -12,6 +12,7 @@ export interface Owner {
 export interface StopOptions {
   readonly signal?: AbortSignal;
   readonly stopTimeout?: number;
+  readonly progressTimeout?: number;
   /** Passed only to the recipes of `lockRows`. */
   readonly lockDelay?: number;
 }
