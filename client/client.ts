@@ -50,6 +50,7 @@ import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
 import { type LeaseDeps, Leases } from './api/lease.js';
+import { defineLiveness } from './api/liveness.js';
 import { pause } from './calls/waiting.js';
 import { OpenWatches, type WatchReader } from './api/open-watches.js';
 import type { TxnDeps } from './api/send-txn.js';
@@ -159,6 +160,7 @@ export class Client implements AsyncDisposable {
   constructor(deps: ClientDeps) {
     this.#deps = deps;
     this.admin = deps.admin;
+    defineLiveness(this, () => this.state === 'closed' || this.#tasks.restartReasons.isLive);
     this.#closing = new Closing({ ...deps, tasks: this.#tasks });
     const { endLoop } = this.#closing;
     const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };

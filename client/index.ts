@@ -44,6 +44,7 @@ export type {
   UpdateResult,
 } from './api/kv.js';
 export type { GrantOptions, Lease, LeaseGrantOptions, Leases } from './api/lease.js';
+export { isLive } from './api/liveness.js';
 export { isReady } from './api/readiness.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
 export type { Status } from './api/status.js';

@@ -134,6 +134,7 @@ const grant: Rows<Grant> = {
   releaseThrough: null,
   noteFailure: null,
   abortAfterRelease: null,
+  whenEnded: null,
   assertHeld: nothing,
   entry: nothing,
   release: async (client) => {

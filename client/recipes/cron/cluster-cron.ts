@@ -12,7 +12,9 @@ import { wrongType } from '../../core/argument-types.js';
 import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import { runDetached } from '../runtime/callback-trace.js';
+import { reserveFrame } from '../runtime/nested-locks.js';
 import { commitWithRetries } from '../runtime/retry.js';
+import { hasLimit } from '../runtime/watchdog.js';
 import type { Logger } from '../../lib/logger.js';
 import { LATE_MS } from './calendar.js';
 import type { CronDeps } from './cron-deps.js';
@@ -65,6 +67,7 @@ export class ClusterCron implements AsyncDisposable {
     shouldRun: (key, leaseMs) => {
       const slot = parseSlot(key);
       jobContext.enterWith({ of: this, slot });
+      if (hasLimit(this.#policy.local.limits)) reserveFrame();
       return runDetached(() => this.#shouldRun(slot, leaseMs));
     },
     onComplete: (key) => this.#jobs.complete(parseSlot(key)),

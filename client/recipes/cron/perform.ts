@@ -14,7 +14,7 @@ import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
 import { runWork, type Work } from '../runtime/runner.js';
 import type { Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
-import { type Stall, startWatchdog } from '../runtime/watchdog.js';
+import { runWatched, type Stall, type Watched } from '../runtime/watchdog.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { CronDeps } from './cron-deps.js';
@@ -199,13 +199,15 @@ async function runJob(
   const cancelReport = reportOverrun(deps, grant);
   const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
   let work: unknown;
-  const watchdog = startWatchdog(deps, limits, {
+  let hasEnded = false;
+  const watched: Watched = {
     subject: 'the run',
     handle: run,
+    describe: () => ownerOf(name),
     lease: grant.heldOn,
     task,
     // The limits also apply after a loss, because this instance's retry waits for the job. A closing client starts no retry.
-    isWatched: () => !grant.signal.aborted || !deps.tasks.stopSignal.aborted,
+    isWatched: () => !hasEnded && (!grant.signal.aborted || !deps.tasks.stopSignal.aborted),
     identify: () => ({ kind: 'lock-stalled', name: grant.firstName, token: grant.token }),
     onStall: (stall) => {
       // This wins the race with a job that returns because of its signal.
@@ -216,15 +218,15 @@ async function runJob(
         logLateError(deps.logger, `an ended run of ${ownerOf(name)}`, error),
       );
     },
-  });
+  };
   try {
-    work = runObserved(deps.logger, describe, () => job(run));
+    work = runWatched(deps, limits, watched, () => runObserved(deps.logger, describe, () => job(run)));
     await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
     // `node-cron` does not report whether a job has returned or thrown.
     if (grant.state !== 'lost' && task.external === undefined) onReturned();
   } finally {
     forget();
-    watchdog?.cancel();
+    hasEnded = true;
     cancelTimeout();
     cancelReport();
   }

@@ -22,7 +22,7 @@ import type { Admission, Leave } from '../runtime/admission.js';
 import { detectEarlyReturn } from '../runtime/early-return.js';
 import type { AcquireHooks, AcquireOptions } from '../locks/acquire.js';
 import type { Grant } from '../locks/grant.js';
-import { enforceProgressTimeout } from '../locks/progress-timeout.js';
+import { runWithProgressTimeout } from '../locks/progress-timeout.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
 import { runHeld, type RunnerDeps } from '../runtime/runner.js';
@@ -174,9 +174,10 @@ async function runAndStore<Result>(
   };
   const onReturned = detectEarlyReturn(deps.logger, 'a function of client.once', grant.stopSignal);
   // The limit does not apply to the write of the result, which may have to outlast an outage.
-  const watchdog = enforceProgressTimeout(deps, grant, { progressTimeout, task: enclosingTasks().at(-1) });
-  const ended = await runHeld(deps, { kind: 'once', name: work, lease: grant.heldOn, owner: grant }, () => run(grant));
-  watchdog?.cancel();
+  const limit = { progressTimeout, task: enclosingTasks().at(-1), blocksCaller: true };
+  const ended = await runHeld(deps, { kind: 'once', name: work, lease: grant.heldOn, owner: grant }, () =>
+    runWithProgressTimeout(deps, grant, limit, () => run(grant)),
+  );
   if (ended.fate !== 'done') throw ended.error;
   progress.returned = ended.result;
   const result = bufferFrom(await encode(progress.returned));

@@ -11,7 +11,7 @@ import { checkOptions, rejectAll } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
-import { enforceProgressTimeout, outlastStalledCallbacks } from '../locks/progress-timeout.js';
+import { outlastStalledCallbacks, runWithProgressTimeout } from '../locks/progress-timeout.js';
 import { OVERRUN_MS } from '../locks/stop-timeout.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { reportLateError } from '../runtime/late-errors.js';
@@ -423,19 +423,19 @@ class FeedConsumer {
 
   /** Calls the function or sink. After a stall or a loss, the consumer starts again only when that call has ended. */
   #callWatched<Result>(callback: () => Promise<Result>): Promise<Result> {
-    const { deps } = this.#worker;
+    const { deps, stopSignal } = this.#worker;
     const { abandoned } = deps.tasks;
     const { label, progressTimeout } = this.#feed;
     const grant = this.#grant;
-    const onStall = (): void => abandoned.add(deps, grant, { work: label, blocks: label });
-    const onOverrun = (): void => abandoned.add(deps, grant, { work: label });
+    const needsRestart = (): boolean => !stopSignal.aborted;
+    const onStall = (): void => abandoned.add(deps, grant, { work: label, blocks: label, needsRestart });
+    const onOverrun = (): void => abandoned.add(deps, grant, { work: label, needsRestart });
     return this.#call(async () => {
-      const watchdog = enforceProgressTimeout(deps, grant, { progressTimeout, task: enclosingTasks().at(-1), onStall });
+      const limit = { progressTimeout, task: enclosingTasks().at(-1), onStall };
       const forgetLoss = afterAbort(deps.clock, grant.signal, OVERRUN_MS, onOverrun);
       try {
-        return await callback();
+        return await runWithProgressTimeout(deps, grant, limit, callback);
       } finally {
-        watchdog?.cancel();
         forgetLoss();
         abandoned.remove(grant);
       }

@@ -313,9 +313,14 @@ export class Grant implements AsyncDisposable {
     return transition(this.#fate, 'forfeit') !== undefined;
   }
 
+  /** @internal @hidden Calls `callback` when the lock is lost or released. */
+  whenEnded(callback: () => void): void {
+    onAbort(this.#watching.signal, callback);
+  }
+
   /** @internal @hidden Makes `signal` abort when the lock has ended, even by its release. */
   abortAfterRelease(reason: QuorateError): void {
-    onAbort(this.#watching.signal, () => this.#ended.abort(() => reason));
+    this.whenEnded(() => this.#ended.abort(() => reason));
   }
 
   /** @internal Whether the cluster reported the lock as gone, as after a steal, while its lease seemed alive. */

@@ -2,6 +2,7 @@ import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { checkOptions, type NamesOf, warnIfCallback } from '../../core/option-names.js';
+import { trackNested } from '../runtime/nested-locks.js';
 import {
   acquireGrant,
   type AcquireHooks,
@@ -150,10 +151,16 @@ export class Mutex {
     if (this.#waitsForOwn) {
       const acquiring =
         this.#queue?.take(take, copy) ?? inCallOrder(this.#deps, spec, (ordered) => acquire(this.#deps, ordered, copy));
-      return warnOfSelfDeadlock(this.#deps, spec, acquiring);
+      return this.#track(warnOfSelfDeadlock(this.#deps, spec, acquiring));
     }
     assertNotHeld(this.#deps, spec);
-    return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
+    return this.#track(this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy)));
+  }
+
+  /** A schedule or feed runs independently of the callback that has started it. */
+  #track<Result extends Grant | null>(acquiring: Promise<Result>): Promise<Result> {
+    const { target } = this.#spec;
+    return target === 'cron' || target === 'feed' ? acquiring : trackNested(this.#deps.clock, acquiring);
   }
 
   /** @internal */

@@ -14,7 +14,7 @@ import { asNotApplied, withUnknownOutcome } from '../runtime/outcome.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { isLoss } from '../runtime/under-lease.js';
-import { enforceProgressTimeout } from './progress-timeout.js';
+import { runWithProgressTimeout } from './progress-timeout.js';
 import { enforceStopTimeout, reportOverrun } from './stop-timeout.js';
 
 /** A callback that runs while its process holds a lock or semaphore permits. */
@@ -163,35 +163,31 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
   const forgetStop = enforceStopTimeout(deps, task, grant, call.options);
   const { abandon, options } = call;
   const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, task });
-  const watchdog =
-    options.progressTimeout === undefined
-      ? undefined
-      : enforceProgressTimeout(deps, grant, { progressTimeout: progressTimeoutOf(deps, options), task });
-  return tasks.run(
-    task,
-    () => call.body(grant),
-    async (work) => {
-      let loss: QuorateError | undefined;
-      try {
-        const result = await work.finally(() => {
-          forgetStop();
-          forgetLoss();
-          watchdog?.cancel();
-          if (options.waitForRelease === false) grant.releaseThrough(deps.backgroundReleases);
-        });
-        loss = await grant.finish(timeoutMs);
-        if (loss === undefined) return result;
-      } catch (error) {
-        // After a loss, the call may have rejected without waiting for the callback.
-        if (abandon !== undefined && grant.state === 'lost')
-          reportLateError(deps.logger, `a former holder of ${grant.label}`, error);
-        grant.noteFailure(error);
-        loss = await grant.leave(timeoutMs).catch(() => undefined);
-        throw withOrigin(withUnknownOutcome(error), originOf(loss));
-      }
-      throw loss;
-    },
-  );
+  const callBody = (): Promise<Result> | Result => {
+    if (options.progressTimeout === undefined) return call.body(grant);
+    const limit = { progressTimeout: progressTimeoutOf(deps, options), task, blocksCaller: abandon === undefined };
+    return runWithProgressTimeout(deps, grant, limit, () => call.body(grant));
+  };
+  return tasks.run(task, callBody, async (work) => {
+    let loss: QuorateError | undefined;
+    try {
+      const result = await work.finally(() => {
+        forgetStop();
+        forgetLoss();
+        if (options.waitForRelease === false) grant.releaseThrough(deps.backgroundReleases);
+      });
+      loss = await grant.finish(timeoutMs);
+      if (loss === undefined) return result;
+    } catch (error) {
+      // After a loss, the call may have rejected without waiting for the callback.
+      if (abandon !== undefined && grant.state === 'lost')
+        reportLateError(deps.logger, `a former holder of ${grant.label}`, error);
+      grant.noteFailure(error);
+      loss = await grant.leave(timeoutMs).catch(() => undefined);
+      throw withOrigin(withUnknownOutcome(error), originOf(loss));
+    }
+    throw loss;
+  });
 }
 
 /** Returns the grants of the `run` calls in the current async context that have acquired one of `keys`. */

@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../core/quorate-error.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, type GrantSpec, tryGrant } from './acquire.js';
+import { trackNested } from '../runtime/nested-locks.js';
 import type { Grant } from './grant.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
@@ -76,12 +77,12 @@ export class RwLock {
     const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
     if (this.#deps.waitForOwnLocks === true) {
       const acquiring = inCallOrder(this.#deps, spec, (ordered) => acquire(this.#deps, ordered, options));
-      return warnOfSelfDeadlock(this.#deps, spec, acquiring);
+      return trackNested(this.#deps.clock, warnOfSelfDeadlock(this.#deps, spec, acquiring));
     }
     return this.#reentrancy.take(spec.mode, () => {
       // Even a nested read would deadlock if a writer queued in between.
       assertNotHeld(this.#deps, spec);
-      return acquire(this.#deps, spec, options);
+      return trackNested(this.#deps.clock, acquire(this.#deps, spec, options));
     });
   }
 

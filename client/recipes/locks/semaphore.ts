@@ -2,6 +2,7 @@ import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { warnIfCallback } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
+import { trackNested } from '../runtime/nested-locks.js';
 import type { Grant } from './grant.js';
 import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
@@ -35,13 +36,13 @@ export class Semaphore {
    */
   acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
     warnIfCallback(this.#deps, 'the semaphore', arguments[0]);
-    return acquireGrant(this.#deps, this.#spec(weight), options);
+    return trackNested(this.#deps.clock, acquireGrant(this.#deps, this.#spec(weight), options));
   }
 
   /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
   tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
     warnIfCallback(this.#deps, 'the semaphore', arguments[0]);
-    return tryGrant(this.#deps, this.#spec(weight), options);
+    return trackNested(this.#deps.clock, tryGrant(this.#deps, this.#spec(weight), options));
   }
 
   /** Acquires permits, runs `body`, and releases them when `body` has settled. Rejects as {@link Mutex.run} does. */

@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
+import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
+import type { RestartDeps } from '../runtime/restart-reasons.js';
 import type { RunningTasks, Task } from '../runtime/running-tasks.js';
 import { afterAbort, stopTimeoutWarning } from '../runtime/stopping.js';
 import type { Grant } from './grant.js';
@@ -8,9 +8,7 @@ import type { Grant } from './grant.js';
 /** How long a callback may run after the loss of its lock before the client reports that. */
 export const OVERRUN_MS = 5_000;
 
-interface StopDeps {
-  readonly clock: Clock;
-  readonly logger: Logger;
+interface StopDeps extends RestartDeps {
   readonly tasks: RunningTasks;
 }
 

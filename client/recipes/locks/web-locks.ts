@@ -3,6 +3,7 @@ import { createDeferred } from '#common/deferred.js';
 import { evictionError } from '../../core/lock-loss.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { isQuorateError } from '../../core/quorate-error.js';
+import { trackNested } from '../runtime/nested-locks.js';
 import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.js';
@@ -94,7 +95,7 @@ export class WebLocks {
     };
     const call = { keys: keysOf(spec.names), body, options, isSteal: steal, abandon: abandoned.reject };
     const running = tryRunUnder(this.#deps, call, (own) =>
-      warnOfSelfDeadlock(this.#deps, spec, this.#acquire(request, spec, own)),
+      trackNested(this.#deps.clock, warnOfSelfDeadlock(this.#deps, spec, this.#acquire(request, spec, own))),
     );
     const { acquired, result } = await Promise.race([running, abandoned.promise]).catch((cause: unknown) => {
       if (lock === undefined) options.signal?.throwIfAborted();

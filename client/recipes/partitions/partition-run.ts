@@ -8,7 +8,7 @@ import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { logLateError } from '../runtime/late-errors.js';
 import { runWork, type Thrown, type Work } from '../runtime/runner.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
-import { startWatchdog, stopWatching, type Watched } from '../runtime/watchdog.js';
+import { runWatched, stopWatching, type Watched } from '../runtime/watchdog.js';
 import type { Worker } from '../runtime/worker.js';
 import type { Assignment } from './assignment.js';
 import type { WorkerStalls } from './worker-stalls.js';
@@ -73,6 +73,7 @@ async function runUntilDone(
   const watched: Omit<Watched, 'task'> = {
     subject: 'the callback',
     handle: partition,
+    describe: () => name,
     lease,
     isWatched: () => !partition.isEnded,
     identify: () => ({ kind: 'partition-stalled', ...identity, delayMs: rebalanceDelay }),
@@ -84,12 +85,11 @@ async function runUntilDone(
     },
   };
   const callBody = async (): Promise<void> => {
-    const watchdog = startWatchdog(deps, { progressTimeout }, { ...watched, task: enclosingTasks().at(-1) });
+    const run = (): unknown => runObserved(logger, describe, () => body(partition));
     try {
-      await runObserved(logger, describe, () => body(partition));
+      await runWatched(deps, { progressTimeout }, { ...watched, task: enclosingTasks().at(-1) }, run);
       if (!signal.aborted) stopWatching(logger, partition, `the function of ${name}`);
     } finally {
-      watchdog?.cancel();
       stalls.onEnded(partition);
     }
   };

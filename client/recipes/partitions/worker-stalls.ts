@@ -43,7 +43,12 @@ export class WorkerStalls {
       else if (healthyMs > 0) this.#probationMs = Math.min(2 * this.#probationMs, PROBATION_MS_MAX);
     }
     this.#probationEndsAt = clock.now() + this.#probationMs;
-    tasks.abandoned.add(this.#deps, partition, { work, blocks: this.#label, index: partition.index });
+    tasks.abandoned.add(this.#deps, partition, {
+      work,
+      blocks: this.#label,
+      index: partition.index,
+      needsRestart: () => true,
+    });
   }
 
   onEnded(partition: object): void {

@@ -10,6 +10,7 @@ import { onAbort } from '../../lib/on-abort.js';
 import { CloseCalls } from './close-calls.js';
 import { OwnCallbacks } from './own-callbacks.js';
 import { PauseMonitor } from './pause-monitor.js';
+import { RestartReasons } from './restart-reasons.js';
 import { SignalHandlers } from './signal-handlers.js';
 import { stopReason } from './stopping.js';
 
@@ -67,8 +68,9 @@ export function hasExpired(task: Task): boolean {
 export class RunningTasks {
   readonly closeCalls = new CloseCalls<Task>();
   readonly ownCallbacks = new OwnCallbacks();
-  readonly abandoned = new AbandonedCallbacks();
   readonly pauses = new PauseMonitor();
+  readonly restartReasons = new RestartReasons();
+  readonly abandoned = new AbandonedCallbacks(this.restartReasons);
   readonly #running = new Set<Task>();
   /** The tasks that only start callbacks. */
   readonly #workers = new WeakSet<Task>();
@@ -234,6 +236,7 @@ export class RunningTasks {
     this.#isClosed = true;
     this.#stopObserving?.();
     this.abandoned.close();
+    this.restartReasons.close();
   }
 
   /** Marks the work of each running task with `isRecorded` as unfinished, unless that task waits for `close`. */

@@ -5,6 +5,7 @@ import type { Timer } from '../../lib/clock.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { traceStall } from './callback-trace.js';
 import { Deadline } from './deadline.js';
+import { type NestedLock, NestedLocks } from './nested-locks.js';
 import type { RunnerDeps } from './runner.js';
 import type { Task } from './running-tasks.js';
 import type { Outcome } from './work-reports.js';
@@ -27,7 +28,13 @@ export interface Watched {
   /** The subject of `Stall.detail`, such as `the run`. */
   readonly subject: string;
   /** The object that the callback passes to `reportProgress`. */
-  readonly handle: object;
+  readonly handle: { readonly signal: AbortSignal };
+  /** Names the work in the log, such as `the feed "mail"`. */
+  readonly describe: () => string;
+  /** The lock that a stall releases. */
+  readonly lock?: NestedLock;
+  /** Whether the application's call settles only when the callback has ended, even after a stall. */
+  readonly blocksCaller?: boolean | undefined;
   readonly lease: Lease;
   readonly task: Task | undefined;
   /** Returns false if the callback has nothing left to give up, so that a limit no longer applies. */
@@ -41,11 +48,51 @@ export interface Watched {
 /** The watchdog of each handle that has a `progressTimeout`. */
 const watchdogs = new WeakMap<object, Timer>();
 
-/** Watches a callback until the returned timer is canceled. Returns undefined if the callback has no limit. */
-export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Watched): Timer | undefined {
+export function hasLimit({ jobTimeout, progressTimeout }: TimeLimits): boolean {
+  return (jobTimeout ?? Infinity) < Infinity || (progressTimeout ?? Infinity) < Infinity;
+}
+
+/** Calls `callback`, and enforces its limits until it has ended. Without a limit, it only calls `callback`. */
+export function runWatched<Result>(
+  deps: RunnerDeps,
+  limits: TimeLimits,
+  watched: Watched,
+  callback: () => Promise<Result> | Result,
+): Promise<Result> | Result {
+  return hasLimit(limits) ? runWithLimits(deps, limits, watched, callback) : callback();
+}
+
+async function runWithLimits<Result>(
+  deps: RunnerDeps,
+  limits: TimeLimits,
+  watched: Watched,
+  callback: () => Promise<Result> | Result,
+): Promise<Result> {
+  const { describe, lock, blocksCaller } = watched;
+  const enclosing = NestedLocks.enclosing(deps.clock);
+  // The limit of this callback frees its lock without a restart.
+  if (lock !== undefined) enclosing?.remove(lock);
+  const nested = new NestedLocks(deps, describe);
+  let withdrawReason: (() => void) | undefined;
+  const timer = startWatchdog(deps, limits, watched, () => {
+    nested.onStall();
+    // A caller with a limit of its own stalls too if it waits.
+    if (blocksCaller !== true || enclosing !== undefined) return;
+    const reason = `a call waits for the stalled callback of ${describe()}`;
+    withdrawReason = deps.tasks.restartReasons.add(deps, () => reason);
+  });
+  try {
+    return await nested.run(callback);
+  } finally {
+    timer.cancel();
+    withdrawReason?.();
+  }
+}
+
+/** Calls `onHung` after a stall, and also if a limit passes after the callback has lost its ownership in another way. */
+function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Watched, onHung: () => void): Timer {
   const jobTimeout = limits.jobTimeout ?? Infinity;
   const progressTimeout = limits.progressTimeout ?? Infinity;
-  if (jobTimeout === Infinity && progressTimeout === Infinity) return undefined;
   const { subject, handle, lease, task, isWatched, identify, onStall } = watched;
   const timers: (Timer | undefined)[] = [];
   const cancel = (): void => {
@@ -53,6 +100,7 @@ export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Wat
   };
   const startDeadline = (ms: number, stall: Stall): Deadline => {
     const onExpired = (): void => {
+      if (isWatched() || handle.signal.aborted) onHung();
       if (!isWatched()) return;
       traceStall(handle, stall.option);
       deps.reports?.add(identify());
@@ -60,7 +108,7 @@ export function startWatchdog(deps: RunnerDeps, limits: TimeLimits, watched: Wat
     };
     const deadline = new Deadline(deps, lease, ms, () => {
       cancel();
-      if (!isWatched()) return;
+      if (!isWatched()) return onExpired();
       // A callback that may be waiting for `client.close` first gets time to return.
       const extension = deps.tasks.closeCalls.expire(deps.clock, task, onExpired);
       timers.push(extension);

@@ -94,6 +94,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       del: [RANGE, {}],
       fence: [name, lock],
       cmp: ['k'],
+      isLive: [client],
       isReady: [client],
       whenHeld: [lock, CALL],
       reportProgress: [lock],

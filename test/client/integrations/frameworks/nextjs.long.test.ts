@@ -133,6 +133,7 @@ describe.runIf(needsNightly() && requirePeer('quorate'))('the Next.js applicatio
       const response = await fetch(`${url}/ready`);
       expect([response.status, await response.json()]).toEqual([503, { state: 'connecting' }]);
     }
+    expect((await fetch(`${next.url}/live`)).status).toBe(200);
     for (const program of [next.program, nest, fastify]) expect(outputOf(program)).toContain('connection refused');
 
     const startedAt = performance.now();

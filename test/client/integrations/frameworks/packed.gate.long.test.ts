@@ -186,6 +186,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     const program = await start(context, 'express', [join(project, 'express.js')]);
     const [, port] = await untilPrinted(program, /port (\d+)\n/);
     await untilReady(`http://127.0.0.1:${port}`);
+    expect((await fetch(`http://127.0.0.1:${port}/live`)).status).toBe(200);
     const shipped = await fetch(`http://127.0.0.1:${port}/orders/17/ship`, { method: 'POST' });
     expect(await shipped.json()).toEqual({ token: expect.any(Number) });
     expect(await program.stop()).toEqual({ code: 0, signal: null });

@@ -3,6 +3,9 @@ import type { Mutant } from './mutant.js';
 
 const WATCHDOG = 'client/recipes/runtime/watchdog.ts';
 const ABANDONED = 'client/recipes/runtime/abandoned-callbacks.ts';
+const NESTED = 'client/recipes/runtime/nested-locks.ts';
+const RESTART = 'client/recipes/runtime/restart-reasons.ts';
+const LIVENESS_TEST = 'test/client/recipes/liveness.slow.test.ts';
 const LASTING_TEST = 'test/client/recipes/lasting-work.slow.test.ts';
 const NESTJS_TEST = 'test/client/integrations/frameworks/nestjs.slow.test.ts';
 const PROGRESS_TEST = 'test/client/recipes/progress-timeout.slow.test.ts';
@@ -55,5 +58,17 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
     hazard: 'A new callback runs beside the stalled one, in the same process.',
     test: { file: PROGRESS_TEST, title: 'also keeps a new call of the same client out' },
     replacements: [{ file: ABANDONED, find: 'blocks === work', replace: "blocks === ''" }],
+  },
+  {
+    name: 'nested lock of a stalled callback goes unnoticed',
+    hazard: 'The lock blocks every process, and no liveness probe fails.',
+    test: { file: LIVENESS_TEST, title: 'of queue stays held' },
+    replacements: [{ file: NESTED, find: 'locks.add(lock);', replace: 'void locks;' }],
+  },
+  {
+    name: 'outage counts toward a restart',
+    hazard: 'After an outage, the liveness probes of all instances fail together.',
+    test: { file: LIVENESS_TEST, title: 'during and after an outage' },
+    replacements: [{ file: RESTART, find: 'isConnected && entry.reason()', replace: 'entry.reason()' }],
   },
 ];

@@ -1,0 +1,31 @@
+/** The public side of liveness. `recipes/runtime/restart-reasons.ts` decides it. */
+import type { ClientState } from '../calls/caller.js';
+import { wrongType } from '../core/argument-types.js';
+import { propertyOf } from '../core/quorate-error.js';
+
+/** A global symbol, because `isLive` can come from another copy of this package. */
+const IS_LIVE = Symbol.for('@quorate/client/is-live');
+
+/**
+ * Returns false if a hung callback has blocked work for 30 s, and only a restart of this process would end that: the
+ * callback keeps a nested lock, or the process waits for it. The client logs the reason. Use it in a liveness probe: it
+ * sends no request, and is true in an outage of the cluster and after `close`.
+ *
+ * It is always true for a fake, and for a client of 0.9.0 or older.
+ *
+ * @throws INVALID_ARGUMENT if `client` is no client.
+ * @example
+ * ```ts
+ * app.get('/live', (request, response) => response.sendStatus(isLive(client) ? 200 : 503));
+ * ```
+ */
+export function isLive(client: { readonly state: ClientState }): boolean {
+  if (typeof propertyOf(client, 'state') !== 'string') throw wrongType('isLive takes a client', client);
+  const check: unknown = Reflect.get(client, IS_LIVE);
+  return typeof check !== 'function' || check() === true;
+}
+
+/** Makes `isLive(client)` return the result of `check`. */
+export function defineLiveness(client: object, check: () => boolean): void {
+  Object.defineProperty(client, IS_LIVE, { value: check });
+}
