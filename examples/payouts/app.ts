@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createClient, isReady } from 'quorate';
+import { createClient, isLive, isReady } from 'quorate';
 import { openPool } from './database.js';
 import { type Payout, startPayouts } from './service.js';
 
@@ -18,7 +18,7 @@ const { payOut } = startPayouts(client, openPool(), transfer);
 
 async function handle(route: string): Promise<number> {
   if (route === 'GET /ready') return isReady(client) ? 200 : 503;
-  if (route === 'GET /live') return client.state === 'connected' && client.stats().abandonedCallbacks ? 503 : 200;
+  if (route === 'GET /live') return isLive(client) ? 200 : 503;
   const seller = /^POST \/sellers\/(\w{1,64})\/payout$/.exec(route)?.[1];
   if (seller === undefined) return 404;
   try {

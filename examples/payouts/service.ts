@@ -6,7 +6,8 @@ import { withClaim } from './database.js';
 export type Payout = { id: string; seller: string; amount: number };
 export type Transfer = (payout: Payout, signal: AbortSignal) => Promise<void>;
 
-const TAKEOVER = { releaseOnDisconnect: true, progressTimeout: 15_000 };
+const LOCK = { releaseOnDisconnect: true, progressTimeout: 15_000, timeout: 3_000 };
+const TERM = { releaseOnDisconnect: true, progressTimeout: 60_000, restart: true }; // outlasts a hung payout
 const DUE = 'SELECT seller FROM accounts WHERE balance >= 100 UNION SELECT seller FROM payouts WHERE NOT paid';
 
 /** Returns the payout that an earlier holder has left open, or else opens one for the whole balance. */
@@ -27,7 +28,7 @@ async function bookPayout(tx: PoolClient, { id, seller, amount }: Payout): Promi
 
 export function startPayouts(client: Client, pool: Pool, transfer: Transfer) {
   function payOut(seller: string): Promise<void> {
-    return client.locks.request(`seller/${seller}`, { ...TAKEOVER, timeout: 3_000 }, async (lock) => {
+    return client.locks.request(`seller/${seller}`, LOCK, async (lock) => {
       const payout = await withClaim(pool, lock, (tx) => openPayout(tx, seller));
       if (payout === undefined) return;
       await transfer(payout, lock.signal); // slow, but holds no database connection
@@ -49,7 +50,7 @@ export function startPayouts(client: Client, pool: Pool, transfer: Transfer) {
   }
 
   const election = client.election('payouts');
-  election.lead(payDueSellers, { ...TAKEOVER, restart: true }).catch((error) => {
+  election.lead(payDueSellers, TERM).catch((error) => {
     const isShutdown = isQuorateError(error, 'CLOSED') || isQuorateError(error, 'TERM_OVERRUN');
     if (!isShutdown) throw error;
   });

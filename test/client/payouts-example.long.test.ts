@@ -7,12 +7,13 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import type { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { startPayouts } from '../../examples/payouts/service.js';
+import { type Client, isLive } from '../../client/index.js';
+import { startPayouts, type Transfer } from '../../examples/payouts/service.js';
 import { linkCommands, pack, unpackPackage } from '../harness/package.js';
 import { freePorts } from '../harness/ports.js';
 import { startProcess } from '../harness/process.js';
 import { type Shell, startShell } from '../harness/shell.js';
-import { never, startWithClients } from './fixture.js';
+import { aborted, never, startCluster, startWithClients } from './fixture.js';
 import { requireDatabase, useDatabase } from './integrations/fence/databases.js';
 import { openPool } from './integrations/fence/postgres-register.js';
 import { blocksOf as guideBlocks } from './integrations/frameworks/programs.js';
@@ -20,8 +21,8 @@ import { blocksOf as guideBlocks } from './integrations/frameworks/programs.js';
 const root = resolve(import.meta.dirname, '../..');
 const example = join(root, 'examples/payouts');
 const FILES = ['database.ts', 'service.ts', 'app.ts', 'bank.ts', 'failover.ts'];
-/** The ports of the member and its peer listener, the three instances and the bank. */
-const PORTS = ['2379', '2380', '3001', '3002', '3003', '4000'];
+/** The ports of the member and its peer listener, the two instances and the bank. */
+const PORTS = ['2379', '2380', '3001', '3002', '4000'];
 const page = await readFile(join(root, 'docs/first-service.md'), 'utf8');
 const firstPort = await freePorts(PORTS.length);
 
@@ -74,12 +75,48 @@ it('the payouts example shuts down without an unhandled rejection just after its
   onTestFinished(() => void process.off('unhandledRejection', onRejection));
   // The example has the types of the built package, and the client those of the sources.
   startPayouts(client as never, { query: never } as unknown as Pool, never);
-  await cluster.advance(17_000);
+  await cluster.advance(62_000);
   expect(client.stats().abandonedCallbacks).toBe(1);
   await cluster.advanceUntil(client.close({ timeout: 4_000 }));
   await cluster.advance(10_000);
   await new Promise(setImmediate); // Node.js reports rejections between turns of the event loop
   expect(onRejection).not.toHaveBeenCalled();
+});
+
+it.each([
+  { how: 'obeys', hang: (signal: AbortSignal) => aborted(signal).then(() => signal.throwIfAborted()) },
+  { how: 'ignores', hang: never },
+])('the payouts example pays the other sellers if one transfer always hangs and $how its signal', async ({ hang }) => {
+  const cluster = await startCluster({ virtualGlobals: true });
+  const client = await cluster.connect('observer');
+  const { sleep } = cluster.processOf(client);
+  const errors = vi.spyOn(console, 'error').mockImplementation(() => undefined);
+  onTestFinished(() => errors.mockRestore());
+  const due = new Set(['hung', 'alice', 'bob']);
+  async function query(sql: string, [seller = ''] = []): Promise<{ rows: object[] }> {
+    if (sql.startsWith('UPDATE accounts')) due.delete(seller);
+    return { rows: sql.includes('UNION') ? [...due].map((name) => ({ seller: name })) : [{ seller }] };
+  }
+  const pool = { query, connect: () => ({ query, release: () => undefined }) } as unknown as Pool;
+  const transfer: Transfer = ({ seller }, signal) => (seller === 'hung' ? hang(signal) : sleep(3_000));
+  const instances: Client[] = [];
+  for (const name of ['a', 'b']) {
+    cluster.spawn(name, (instance) => {
+      instances.push(instance);
+      startPayouts(instance as never, pool, transfer);
+    });
+  }
+  await cluster.advance(1_000);
+  const leader = await client.election('payouts').leader();
+  expect(leader).not.toBeNull();
+
+  await cluster.advance(30_000);
+  expect([...due]).toEqual(['hung']);
+  due.add('carol');
+  await cluster.advance(120_000);
+  expect([...due]).toEqual(['hung']);
+  expect(errors).toHaveBeenCalledWith(expect.stringContaining('the payout to hung failed'));
+  expect([await client.election('payouts').leader(), ...instances.map(isLive)]).toEqual([leader, true, true]);
 });
 
 describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
@@ -138,7 +175,7 @@ describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
     return response.text();
   }
 
-  it('pays each seller once while one instance is killed and another hangs, and prints what the page shows', async () => {
+  it('pays each seller once while an instance is killed and a transfer hangs, and prints what the page shows', async () => {
     const shell = startShell(project, environment());
     onTestFinished(() => shell.kill());
     const expectOutput = (command: string, excerpt: string) =>
@@ -152,6 +189,7 @@ describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
     await shell.run(script('/hang'));
     await expect.poll(() => balanceOf('carol')).toBe(0);
     await expectOutput('quoratectl doctor', shown('stalled in the last'));
+    expect(await logOf('b')).toContain('the payout to carol failed');
     expect(await shell.run(script('quoratectl doctor'))).toMatch(/its lease expired: .*, client "a"/);
     const overview = await consoleOverview();
     for (const text of ['stalled', 'Locks lost', 'seller/bob', 'seller/carol']) expect(overview).toContain(text);
@@ -161,7 +199,7 @@ describe.runIf(requireDatabase('postgres'))('the payouts example', () => {
 
     // The shutdown lets a running request finish.
     await pool.query("INSERT INTO accounts VALUES ('dave', 10)");
-    const running = fetch(withFreePorts('http://127.0.0.1:3003/sellers/dave/payout'), { method: 'POST' });
+    const running = fetch(withFreePorts('http://127.0.0.1:3002/sellers/dave/payout'), { method: 'POST' });
     await expect.poll(() => logOf('bank')).toContain('dave');
     await shell.run(script('kill $bank'));
     expect((await running).status).toBe(204);
