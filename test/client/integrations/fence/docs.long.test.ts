@@ -91,6 +91,30 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'redis')
       expect((await pool.query("SELECT token FROM fences WHERE name = 'settlement'")).rows).toEqual([{ token: '42' }]);
     });
 
+    it('have migrations that give up instead of deadlocking with nested shared claims', async () => {
+      const pool = openPool(postgres());
+      const [outer, migrator] = [await pool.connect(), await pool.connect()];
+      onTestFinished(async () => {
+        for (const session of [outer, migrator]) session.release(true);
+        await pool.end();
+      });
+      const guide = await readFile(join(root, 'docs/guides/fencing.md'), 'utf8');
+      const migrations = guide.match(/^BEGIN;\n(?:SET.*\n)?SELECT quorate_maintenance[^]*?COMMIT;/gm) ?? [];
+      expect(migrations).toHaveLength(2);
+      const claim = "SELECT quorate_claim_shared('wallet/1', 1000000, 10000)";
+      await pool.query(claim);
+      for (const migration of migrations) {
+        await outer.query(`BEGIN; ${claim}`);
+        const migrated = migrator.query(migration).catch((error: unknown) => error);
+        const waiters = async () => (await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rowCount;
+        await expect.poll(waiters).toBe(1);
+        await pool.query(`BEGIN; ${claim}; COMMIT`);
+        await outer.query('COMMIT');
+        expect(await migrated).toMatchObject({ code: '55P03' });
+        await migrator.query('ROLLBACK');
+      }
+    });
+
     it('resume a feed after PostgreSQL has terminated its connection', async () => {
       const pool = openPool(postgres());
       const client = await connect(cluster().endpoints[0] ?? '', { timeout: 60_000 });

@@ -222,6 +222,16 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
       await expect(pool.query('DELETE FROM accounts')).rejects.toMatchObject({ code: 'QF002' });
     });
 
+    it.each([
+      ['Prisma Migrate', () => migratePrisma(codeBlock('sql', 'prisma'))],
+      ['Knex', () => migrateKnex(codeBlock('js', 'knex'))],
+    ])('of %s give up if a claim stays open', async (_tool, migrate) => {
+      const holder = await openSession();
+      await holder.query("BEGIN; SELECT quorate_claim('account/1', 5, 60000)");
+      await expect(migrate()).rejects.toThrow('lock timeout');
+      expect(await balances()).toEqual([100, 100]);
+    });
+
     it('of Prisma Migrate are rejected without BEGIN and COMMIT', async () => {
       const sql = codeBlock('sql', 'prisma').replaceAll(/^(BEGIN|COMMIT);$/gm, '');
       await expect(migratePrisma(sql)).rejects.toThrow('UPDATE on accounts needs the fence');
