@@ -25,14 +25,14 @@ const RECIPES = {
   partitions: (client, body, options) => client.partitions('w', { count: 1 }).run(body, options),
   feed: (client, body, options) =>
     client.feed('w', { prefix: 'p/' }).consume((batch) => batch.kind === 'synced' && body(batch), options),
-  async queue(client, body, options) {
+  queue: async (client, body, options) => {
     await client.queue('w').add(1, { id: 'job' });
     return client.queue('w').process(body, { attempts: 1, ...options });
   },
   cron: (client, body, options) =>
     client.cron('w', { rule: '1 * * * * *', timezone: 'UTC', retries: 3, ...options }, firstOnly(body)),
   /** Calls the hook as `node-cron` does, whose job runs outside of the SDK's call stack. */
-  async clusterCron(client, body, options) {
+  clusterCron: async (client, body, options) => {
     const cron = await clusterCron(client, { name: 'w', timezone: 'UTC', ...options });
     const date = new Date(1_000);
     await cron.runCoordinator.shouldRun(`w:${date.toISOString()}`, cron.distributedLease);
