@@ -62,7 +62,7 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
   {
     name: 'nested lock of a stalled callback goes unnoticed',
     hazard: 'The lock blocks every process, and no liveness probe fails.',
-    test: { file: LIVENESS_TEST, title: 'of queue stays held' },
+    test: { file: LIVENESS_TEST, title: 'is found if it is requested after the stall' },
     replacements: [{ file: NESTED, find: 'locks.add(lock);', replace: 'void locks;' }],
   },
   {
