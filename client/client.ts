@@ -50,6 +50,8 @@ import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
 import { type LeaseDeps, Leases } from './api/lease.js';
+import { WorkSet } from './recipes/work-sets/work-set.js';
+import { defineWorkSets } from './work-set.js';
 import { defineLiveness } from './api/liveness.js';
 import { pause } from './calls/waiting.js';
 import { OpenWatches, type WatchReader } from './api/open-watches.js';
@@ -160,6 +162,7 @@ export class Client implements AsyncDisposable {
   constructor(deps: ClientDeps) {
     this.#deps = deps;
     this.admin = deps.admin;
+    defineWorkSets(this, (name, options) => new WorkSet(this.#recipeDeps, name, options));
     defineLiveness(this, () => this.state === 'closed' || this.#tasks.restartReasons.isLive);
     this.#closing = new Closing({ ...deps, tasks: this.#tasks });
     const { endLoop } = this.#closing;

@@ -153,7 +153,7 @@ export type { Consistency, RequestKind } from './wire/request.js';
 export type { RequestOperation } from './wire/request-subject.js';
 export type { AddResult, AppendResult } from './wire/txn-wire.js';
 export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';
-export type { Assignment } from './recipes/partitions/assignment.js';
+export type { Assignment } from './recipes/sets/assignment.js';
 export type {
   Feed,
   FeedBatch,
@@ -164,8 +164,7 @@ export type {
   FeedSink,
 } from './recipes/feed/feed.js';
 export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.js';
-export type { Partition } from './recipes/partitions/partition-run.js';
-export type { Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
+export type { Partition, Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
 export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './recipes/queue/queue.js';
 export type { Job } from './recipes/queue/queue-attempt.js';
 export type { InstanceState } from '#common/recipes/registry.js';
@@ -174,3 +173,6 @@ export type { Instance, InstanceList, Registry } from './recipes/registry/regist
 export type { WorkerOptions } from './recipes/runtime/worker.js';
 export type { DisconnectOptions } from './core/disconnect-options.js';
 export type { OutageOptions } from './core/outage-options.js';
+export { workSet } from './work-set.js';
+export type { ItemStatus } from './recipes/work-sets/item-status.js';
+export type { WorkItem, WorkSet, WorkSetOptions, WorkSetRunOptions } from './recipes/work-sets/work-set.js';

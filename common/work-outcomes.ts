@@ -8,6 +8,9 @@ export const OUTCOME_KINDS = [
   'partition-returned',
   'lock-stalled',
   'partition-stalled',
+  'item-failed',
+  'item-returned',
+  'item-stalled',
   'job-stalled',
   'waits-timed-out',
 ] as const;
@@ -24,3 +27,10 @@ export const OUTCOME_TEXT_LENGTH_MAX = 200;
 export const BLOCKED_MS = 60_000;
 /** Failures, stalls or timeouts that are further apart do not belong to one series. */
 export const SERIES_GAP_MS = 600_000;
+/** Longer than the backoff of a partition, plus the time in which its next failure reaches every member. */
+const RECOVERY_MS_MIN = 10_000;
+
+/** Returns how long a run must last until its work has recovered, if the longest failed run has lasted `longestMs`. */
+export function recoveryMsAfter(longestMs: number): number {
+  return Math.min(SERIES_GAP_MS, Math.max(RECOVERY_MS_MIN, 2 * longestMs));
+}

@@ -4,6 +4,9 @@ import type { Logger } from '../lib/logger.js';
 import { DEFAULT_POLICY } from './option-names.js';
 import { propertyOf } from './quorate-error.js';
 
+/** The maximum length of a fence name, short enough for every supported database to index it in full. */
+export const FENCE_NAME_BYTES_MAX = 255;
+
 export interface Holder {
   readonly deps: { readonly clock: Clock; readonly logger: Logger };
   /** One of these aborts when the grant is lost. They may abort for other reasons, so `assertHeld` decides. */

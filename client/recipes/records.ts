@@ -9,7 +9,8 @@ export {
   REGISTRY_LAYOUT,
   SCHEDULE_LAYOUT,
 } from '#common/recipes/layouts.js';
-export { decodeWorker, ownerKey, parseOwnerKey, partitionsPrefix, WORKERS } from '#common/recipes/partitions.js';
+export { ownerKey, parseOwnerKey, partitionsPrefix } from '#common/recipes/partitions.js';
+export { decodeWorker, WORKERS } from '#common/recipes/sets.js';
 export { decodeConsumer, queueKeys, tryDecodeJob } from '#common/recipes/queue.js';
 export {
   instanceKey,

@@ -15,6 +15,10 @@ export const QUEUE_LAYOUT: KeyLayout = {
 };
 export const FEED_LAYOUT: KeyLayout = { directory: 'feed/', keys: 'cursor' };
 export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners|departed)/[^/]+' };
+export const WORK_SET_LAYOUT: KeyLayout = {
+  directory: 'work-sets/',
+  keys: '(?:workers|owners|failures|departed)/[^/]+',
+};
 export const REGISTRY_LAYOUT: KeyLayout = { directory: 'registry/', keys: '[^/]+' };
 
 export const RECIPE_LAYOUTS: readonly KeyLayout[] = [

@@ -1,6 +1,7 @@
 /** Reads and releases partitions, which are stored as `partitions/NAME/workers/LEASE` and `partitions/NAME/owners/INDEX`. */
 import { PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, ownerKey, parseOwnerKey, partitionsPrefix, WORKERS } from '#common/recipes/partitions.js';
+import { ownerKey, parseOwnerKey, partitionsPrefix } from '#common/recipes/partitions.js';
+import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
 import { readUnder, type Recipe, type Scope } from './recipes.js';
 
 export interface OwnedPartition {

@@ -224,7 +224,7 @@ const grant: Fields<GrantTrace> = {
   error: true,
 };
 const callbackEvent: Fields<CallbackEvent> = { kind: true, callback: true, wrappers: true, error: true, option: true };
-const callback: Fields<CallbackTrace> = { target: true, name: true, attempt: true, partition: true };
+const callback: Fields<CallbackTrace> = { target: true, name: true, attempt: true, partition: true, item: true };
 const watch: Fields<WatchTrace> = { kind: true, watch: true, revision: true };
 const history: Fields<HistoryChange> = { kind: true, revision: true, seenRevision: true };
 

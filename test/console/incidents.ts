@@ -4,7 +4,7 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { z } from 'zod';
 import type { Client } from '../../client/index.js';
-import { encodeWorker } from '../../common/recipes/partitions.js';
+import { encodeWorker } from '../../common/recipes/sets.js';
 import type { TestClock } from '../../server/index.js';
 import { hang, inBackground, type startTimedMember } from './timed-member.js';
 

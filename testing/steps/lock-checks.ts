@@ -3,7 +3,7 @@ import { Lease } from '../../client/api/lease.js';
 import { CronRun } from '../../client/recipes/cron/run.js';
 import { Term } from '../../client/recipes/locks/term.js';
 import { Grant } from '../../client/recipes/locks/grant.js';
-import { Assignment } from '../../client/recipes/partitions/assignment.js';
+import { Assignment } from '../../client/recipes/sets/assignment.js';
 import { currentInstance } from '../globals/instance.js';
 import { currentPlace, isCalledByQuorate } from './place.js';
 

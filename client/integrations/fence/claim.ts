@@ -1,4 +1,5 @@
 import { hasMethod, wrongType } from '../../core/argument-types.js';
+import { FENCE_NAME_BYTES_MAX } from '../../core/holder.js';
 import { type ErrorFacts, invalidArgument, QuorateError } from '../../core/quorate-error.js';
 
 /** The part of a held lock that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
@@ -20,9 +21,6 @@ export interface Claim {
   readonly grant: FencingGrant;
 }
 
-/** The maximum length of a fence name, short enough for every supported database to index it in full. */
-export const NAME_BYTES_MAX = 255;
-
 /** Throws INVALID_ARGUMENT unless the name and token can be stored without loss, so that two names never collide. */
 export function assertClaim(claim: Claim): void {
   if (Object(claim) !== claim) throw wrongType('a claim must be { name, grant }', claim);
@@ -31,8 +29,8 @@ export function assertClaim(claim: Claim): void {
   if (!hasMethod(grant, 'assertHeld'))
     throw wrongType('the grant in the claim { name, grant } must be a held lock, with token and assertHeld()', grant);
   const bytes = Buffer.from(name);
-  if (bytes.length === 0 || bytes.length > NAME_BYTES_MAX) {
-    throw invalidArgument(`the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes`);
+  if (bytes.length === 0 || bytes.length > FENCE_NAME_BYTES_MAX) {
+    throw invalidArgument(`the name of a fence must have 1 to ${FENCE_NAME_BYTES_MAX} bytes`);
   }
   if (name.includes('\0') || bytes.toString() !== name) {
     throw invalidArgument('the name of a fence must be valid Unicode without NUL');

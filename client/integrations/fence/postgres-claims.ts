@@ -3,7 +3,7 @@
  * only on the documented ones. See docs/adr/0055-fence-in-the-database.md.
  */
 import { STALE_CLAIM } from '../../core/sql-state.js';
-import { NAME_BYTES_MAX } from './claim.js';
+import { FENCE_NAME_BYTES_MAX } from '../../core/holder.js';
 import { isClaimed, recordClaim, START_MAINTENANCE } from './postgres-records.js';
 
 /** The seconds for which a shared claim pauses after a wait, so that a successor's retry goes first. */
@@ -21,8 +21,8 @@ const GATE = "gate bigint := hashtextextended('fences'::regclass::oid || '/' || 
 const KEEPS_SNAPSHOT = "current_setting('transaction_isolation') IN ('repeatable read', 'serializable')";
 
 const CHECK_NAME = `
-    IF (octet_length(name) BETWEEN 1 AND ${NAME_BYTES_MAX}) IS NOT TRUE THEN
-      RAISE invalid_parameter_value USING MESSAGE = format('the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes, not %L', name);
+    IF (octet_length(name) BETWEEN 1 AND ${FENCE_NAME_BYTES_MAX}) IS NOT TRUE THEN
+      RAISE invalid_parameter_value USING MESSAGE = format('the name of a fence must have 1 to ${FENCE_NAME_BYTES_MAX} bytes, not %L', name);
     END IF;`;
 
 const CHECK_ARGUMENTS = `${CHECK_NAME}

@@ -53,8 +53,7 @@ const MIRROR_OPTIONS: NamesOf<MirrorOptions<unknown>> = {
   maxBytes: true,
   ...CALL_OPTIONS,
 };
-const KEYS_MAX = 100_000;
-const BYTES_MAX = 64 * 1024 * 1024;
+export const MIRROR_LIMITS = { maxKeys: 100_000, maxBytes: 67_108_864 } as const;
 /** How long `waitFor` waits for events before it reads the cluster. The wait doubles up to the maximum. */
 const PROBE_MS = 50;
 const PROBE_MS_MAX = 1_000;
@@ -100,7 +99,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
       rejectUnshared(['limit', 'from', 'revision', 'keysOnly', 'consistency']),
     );
     checkSchema('value', options?.value);
-    const { value, codec, maxKeys = KEYS_MAX, maxBytes = BYTES_MAX } = options;
+    const { value, codec, maxKeys = MIRROR_LIMITS.maxKeys, maxBytes = MIRROR_LIMITS.maxBytes } = options;
     checkInteger('maxKeys', maxKeys, 1);
     checkInteger('maxBytes', maxBytes, 1);
     this.#deps = deps;

@@ -11,12 +11,14 @@ export type ContextWrapper = <Result>(run: () => Result) => Result;
 /** The trace data of one cron run, job, feed batch, partition run or term. */
 export interface CallbackTrace {
   readonly target: 'cron' | 'job' | 'batch' | 'partition' | 'term';
-  /** The name of the schedule, queue, feed or partition set. A term has none, because an election is a lock. */
+  /** The name of the schedule, queue, feed, partition set or work set. A term has none, because an election is a lock. */
   readonly name?: string;
   /** The attempt of a cron run or job, from 1. */
   readonly attempt?: number;
   /** The index of a partition. */
   readonly partition?: number;
+  /** The key of a work set's item, whose target is `partition`. A long key is shortened. */
+  readonly item?: string;
 }
 
 /** A `quorate:callback` message: `started`, and then either `returned`, `failed` or `stalled`. */

@@ -9,12 +9,21 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { SharedLeaseDeps } from './under-lease.js';
 import type { CallOptions } from '../../calls/caller.js';
 
+/** A local copy of a key range that a worker keeps current. */
+export type RangeCopy = Pick<RangeMirror, 'keys' | 'isKnown' | 'apply'>;
+
 /** Keeps a local copy of a key range from the batches of a watch with `initial: true`. */
 export class RangeMirror {
   readonly #keys = new Map<string, KeyValue>();
   #isKnown = false;
   #revision = 0;
   #written = 0;
+  readonly #onKey: ((key: string) => void) | undefined;
+
+  /** `onKey` is called for each key that is added, changed or removed. */
+  constructor(onKey?: (key: string) => void) {
+    this.#onKey = onKey;
+  }
 
   /** The current entries, by key. */
   get keys(): ReadonlyMap<string, KeyValue> {
@@ -46,23 +55,29 @@ export class RangeMirror {
       case 'resync':
         // A restore from a backup may have removed the expected write.
         this.#written = Math.min(this.#written, batch.revision);
-        this.#keys.clear();
+        for (const key of this.#keys.keys()) this.#set(key, undefined);
         this.#isKnown = false;
         break;
       case 'initial':
-        for (const kv of batch.entries) this.#keys.set(kv.key, kv);
+        for (const kv of batch.entries) this.#set(kv.key, kv);
         break;
       case 'synced':
         this.#isKnown = true;
         break;
       case 'events':
         for (const event of batch.events) {
-          if (event.kind === 'put') this.#keys.set(event.kv.key, event.kv);
-          else this.#keys.delete(event.key);
+          if (event.kind === 'put') this.#set(event.kv.key, event.kv);
+          else this.#set(event.key, undefined);
         }
         break;
     }
     if (this.#isKnown) this.#revision = batch.revision;
+  }
+
+  #set(key: string, kv: KeyValue | undefined): void {
+    if (kv === undefined) this.#keys.delete(key);
+    else this.#keys.set(key, kv);
+    this.#onKey?.(key);
   }
 }
 

@@ -6,7 +6,7 @@ import { isQuorateError } from '../../core/quorate-error.js';
 import type { Revision } from '../../core/ids.js';
 import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import type { RangeMirror, RecipeDeps } from './range-mirror.js';
+import type { RangeCopy, RecipeDeps } from './range-mirror.js';
 import { isTransient, withRetries } from './retry.js';
 
 /**
@@ -16,7 +16,7 @@ import { isTransient, withRetries } from './retry.js';
 export async function isRolledBack(
   deps: RecipeDeps,
   range: KeyRange,
-  copy: RangeMirror,
+  copy: RangeCopy,
   { revision, signal }: { readonly revision: Revision; readonly signal: AbortSignal },
 ): Promise<boolean> {
   const { size } = copy.keys;

@@ -36,6 +36,7 @@ export interface Outcome {
   readonly name: Buffer | string;
   readonly token: number;
   readonly partition?: number;
+  readonly item?: string;
   readonly count?: number;
   readonly durationMs?: number;
   readonly delayMs?: number;
@@ -50,8 +51,10 @@ export const EARLY_REQUESTS_MAX = 4;
 const REPEAT_MS = 60_000;
 /** The pause after a member of an older release has rejected a request. */
 const UNSUPPORTED_PAUSE_MS = 60_000;
-/** The most unsent outcomes of one kind and name, so that one failing recipe cannot displace the others. */
-export const OUTCOMES_PER_NAME_MAX = 64;
+/** The pause between the requests of a backlog, which stays below the rate at which a member forwards outcomes. */
+export const BACKLOG_INTERVAL_MS = 1_000;
+/** The most unsent outcomes in all, and of one kind and name, so that one failing recipe cannot displace the others. */
+export const UNSENT_MAX = { total: 2_048, perName: 1_024 } as const;
 
 /**
  * Detects the fake timers of Jest, Vitest and Sinon. After a unary call, grpc-js keeps a timer on the global `setTimeout`
@@ -82,9 +85,9 @@ export class WorkReports {
     if (wire.name.length > OUTCOME_NAME_BYTES_MAX) return;
     const groupId = `${wire.kind} ${Buffer.from(wire.name).toString('latin1')}`;
     const group = this.#unsent.get(groupId) ?? new Map<string, WorkOutcome>();
-    const id = `${wire.partition} ${wire.token}`;
+    const id = `${wire.item ?? wire.partition} ${wire.token}`;
     if (!group.has(id)) {
-      if (this.#unsentCount >= OUTCOMES_MAX || group.size >= OUTCOMES_PER_NAME_MAX) return;
+      if (this.#unsentCount >= UNSENT_MAX.total || group.size >= UNSENT_MAX.perName) return;
       this.#unsentCount += 1;
     }
     // The longest failed run decides when the work counts as recovered.
@@ -108,12 +111,23 @@ export class WorkReports {
     return { cancel: () => timer.cancel() };
   }
 
-  #toWire({ kind, name, token, partition = 0, count = 0, durationMs = 0, delayMs, error = '' }: Outcome): WorkOutcome {
+  #toWire({
+    kind,
+    name,
+    token,
+    partition = 0,
+    item,
+    count = 0,
+    durationMs = 0,
+    delayMs,
+    error = '',
+  }: Outcome): WorkOutcome {
     const { namespace = Buffer.alloc(0), instance } = this.#deps;
     return {
       kind,
       name: typeof name === 'string' ? Buffer.concat([namespace, Buffer.from(name)]) : name,
       partition,
+      item,
       token: BigInt(token),
       count: Math.min(count, UINT32_MAX),
       durationMs: Math.min(Math.round(durationMs), UINT32_MAX),
@@ -130,8 +144,9 @@ export class WorkReports {
     if (!this.#isBusy) return;
     // During an outage, the request would only add to the attempts to reconnect.
     if (state() !== 'connected') return this.#pause(REPORT_INTERVAL_MS);
+    const hasBacklog = this.#unsentCount > OUTCOMES_MAX;
     this.#request().then(
-      () => this.#pause(REPORT_INTERVAL_MS),
+      () => this.#pause(hasBacklog ? BACKLOG_INTERVAL_MS : REPORT_INTERVAL_MS),
       (error: unknown) => {
         this.#earlyRequestsLeft = 0;
         this.#pause(isQuorateError(error, 'UNIMPLEMENTED') ? UNSUPPORTED_PAUSE_MS : REPORT_INTERVAL_MS);
@@ -145,10 +160,20 @@ export class WorkReports {
     this.#request().catch(() => undefined);
   }
 
+  /** Sends the oldest outcomes of each kind and name in turn. */
   #request(): Promise<unknown> {
-    const outcomes = [...this.#unsent.values()].flatMap((group) => [...group.values()]);
-    this.#unsent.clear();
-    this.#unsentCount = 0;
+    const outcomes: WorkOutcome[] = [];
+    // A group that is set again goes to the end of the map, where this loop visits it again.
+    for (const [groupId, group] of this.#unsent) {
+      const [oldest] = group;
+      if (oldest === undefined || outcomes.length === OUTCOMES_MAX) break;
+      const [id, outcome] = oldest;
+      outcomes.push(outcome);
+      group.delete(id);
+      this.#unsent.delete(groupId);
+      if (group.size > 0) this.#unsent.set(groupId, group);
+    }
+    this.#unsentCount -= outcomes.length;
     return this.#deps.rpc.write(REPORT_SERVICE, 'report', { outcomes }, { timeout: REPORT_INTERVAL_MS });
   }
 

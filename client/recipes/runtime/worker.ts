@@ -19,7 +19,7 @@ import type { Admission } from './admission.js';
 import { runDetached } from './callback-trace.js';
 import { RETURN_MS } from './close-calls.js';
 import type { EndLoop } from './closing.js';
-import { RangeMirror, type RecipeDeps } from './range-mirror.js';
+import { type RangeCopy, RangeMirror, type RecipeDeps } from './range-mirror.js';
 import { innerTimeoutMs, isTransient, withRetries } from './retry.js';
 import { isRolledBack } from './rollback-check.js';
 import { withUnknownOutcome } from './outcome.js';
@@ -48,7 +48,7 @@ export interface WorkDeps extends RecipeDeps {
   readonly instance: string;
 }
 
-/** The options that `partitions.run`, `queue.process` and `feed.consume` share. */
+/** The options that `partitions.run`, `workSet.run`, `queue.process` and `feed.consume` share. */
 export interface WorkerOptions extends DisconnectOptions, OutageOptions, ProgressOptions {
   /** The TTL of the lease in milliseconds, which is how long a dead process keeps its work. Default: 10,000. */
   readonly ttl?: number;
@@ -97,14 +97,15 @@ export type FollowedRange = RangeMirror & { readonly changes: ChangeSignal };
 export class Worker {
   readonly deps: WorkDeps;
   readonly lease: Lease;
-  readonly #name: string;
+  /** Identifies the worker in log messages. */
+  readonly name: string;
   readonly #task: WorkerTask;
   readonly #ending = new AbortController();
 
   constructor(deps: WorkDeps, lease: Lease, name: string, task: WorkerTask) {
     this.deps = deps;
     this.lease = lease;
-    this.#name = name;
+    this.name = name;
     this.#task = task;
   }
 
@@ -146,17 +147,17 @@ export class Worker {
   }
 
   warn(message: string, ...error: readonly [unknown?]): void {
-    this.deps.logger.warn(`${this.#name}: ${message}`, ...error);
+    this.deps.logger.warn(`${this.name}: ${message}`, ...error);
   }
 
   /** See `sendUntilDone`. */
   send<Result>(request: (options: CallOptions) => Promise<Result>, signal = this.signal): Promise<Result> {
-    return sendUntilDone(this.deps, this.#name, signal, request);
+    return sendUntilDone(this.deps, this.name, signal, request);
   }
 
   /** Repeats `attempt` while the cluster refuses it for an alarm or a full heap, until the period ends. */
   outlastAlarms<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    return outlastAlarms(this.deps, this.#name, this.signal, attempt);
+    return outlastAlarms(this.deps, this.name, this.signal, attempt);
   }
 
   commit<Result>(txn: { commit(options: CallOptions): Promise<Result> }, signal = this.signal): Promise<Result> {
@@ -164,7 +165,7 @@ export class Worker {
   }
 
   /** Returns a watch that feeds `copy`. Calls `onRollback` if a reconnect shows that the cluster lacks a change of `copy`. */
-  watch(range: KeyRange, copy: RangeMirror, onRollback: () => void): Watch {
+  watch(range: KeyRange, copy: RangeCopy, onRollback: () => void): Watch {
     const { deps, signal } = this;
     const watch = deps.watch(range, { initial: true, signal });
     watch.onResumed((revision) => {
@@ -173,26 +174,32 @@ export class Worker {
     return watch;
   }
 
-  /** Follows `range` until the period ends. After a rollback of the cluster, it reads the range again. */
+  /** Returns a copy of `range` that stays current until the period ends. */
   follow(range: KeyRange, changes = new ChangeSignal(this.deps.clock)): FollowedRange {
     const copy = Object.assign(new RangeMirror(), { changes });
+    this.keepCurrent(range, copy, () => changes.notify());
+    return copy;
+  }
+
+  /** Feeds `copy` until the period ends. Returns a function that reads the range again, which a rollback also causes. */
+  keepCurrent(range: KeyRange, copy: RangeCopy, onChange: () => void): () => void {
     let current: Watch | undefined;
+    const reload = (): void => {
+      current?.close();
+      copy.apply({ kind: 'resync', revision: 0 as Revision });
+      void this.spawn(read());
+    };
     const read = async (): Promise<void> => {
-      const watch = this.watch(range, copy, () => {
-        if (watch !== current) return;
-        watch.close();
-        copy.apply({ kind: 'resync', revision: 0 as Revision });
-        void this.spawn(read());
-      });
+      const watch: Watch = this.watch(range, copy, () => watch === current && reload());
       current = watch;
       for await (const batch of watch) {
         if (watch !== current) return;
         copy.apply(batch);
-        if (copy.isKnown) changes.notify();
+        if (copy.isKnown) onChange();
       }
     };
     void this.spawn(read());
-    return copy;
+    return reload;
   }
 
   /**

@@ -9,8 +9,10 @@ import { isFeedCursor } from './feed-cursors.js';
 
 /** A key can have any namespace before it, so only its end is matched. The SDK's names fit into this many bytes. */
 const KEY_END_BYTES = 320;
-/** A queue's consumer, a partition worker, or the owner of a partition. */
-const WORKER_KEY = /(?:queue\/[^/]+\/consumers|partitions\/[^/]+\/(?:workers|owners))\/[^/]+$/;
+/** A queue's consumer, the worker of a partition set or work set, or the owner of a partition or item. */
+const WORKER_KEY = /(?:queue\/[^/]+\/consumers|(?:partitions|work-sets)\/[^/]+\/(?:workers|owners))\/[^/]+$/;
+/** Failures are written again and again, so they must not use up the share that claims need. */
+const FAILURE_KEY = /(?:partitions|work-sets)\/[^/]+\/failures\/[^/]+$/;
 const DEPTH_KEY = /queue\/[^/]+\/depth$/;
 const INSTANCE_KEY = /registry\/[^/]+\/[^/]+$/;
 const INSTANCE_VALUE = /^\{"address":.*"state":"(?:ready|failing|draining)"/s;
@@ -30,17 +32,20 @@ function useOf(command: TxnOp): ReserveUse | undefined {
   if (first === undefined) return undefined;
   // The second write of an instance is its DNS record.
   const isOfInstance = isInstance(first) && writes.length <= 2 && writes.every(isSmallPut);
-  if (isOfInstance || writes.every((op) => isWorker(op) || isCursor(op) || lowersDepth(op))) return 'records';
+  if (isOfInstance || writes.every((op) => isLeased(op, WORKER_KEY) || isCursor(op) || lowersDepth(op)))
+    return 'records';
   const movesJobs = writes.every((op) => op.kind === 'enqueue' && op.maxDepth === 0);
-  return movesJobs || writes.some(isCursor) || endsAttempt(command) ? 'data' : undefined;
+  return movesJobs || writes.every((op) => isLeased(op, FAILURE_KEY)) || writes.some(isCursor) || endsAttempt(command)
+    ? 'data'
+    : undefined;
 }
 
 function isSmallPut(op: PlainOp): op is Extract<PlainOp, { kind: 'put' }> {
   return op.kind === 'put' && !op.ignoreValue && op.key.length + op.value.length <= RECORD_BYTES_MAX;
 }
 
-function isWorker(op: PlainOp): boolean {
-  return isSmallPut(op) && op.lease !== 0n && WORKER_KEY.test(op.key.slice(-KEY_END_BYTES));
+function isLeased(op: PlainOp, key: RegExp): boolean {
+  return isSmallPut(op) && op.lease !== 0n && key.test(op.key.slice(-KEY_END_BYTES));
 }
 
 function isInstance(op: PlainOp): boolean {

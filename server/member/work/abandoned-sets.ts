@@ -3,7 +3,7 @@
  * of such a set. A worker that stops or throws revokes its lease. Its application knows, so the set is not reported.
  */
 import { layoutPattern, PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, WORKERS } from '#common/recipes/partitions.js';
+import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { Event } from '../../state/model/result.js';

@@ -3,7 +3,7 @@
  * was only cut off by an outage revokes its lost lease when it returns, and its expiry is then taken back.
  */
 import { layoutPattern, PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/partitions.js';
+import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/sets.js';
 import { OUTCOME_NAME_BYTES_MAX } from '#common/work-outcomes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Command, LeaseExpireCommand } from '../../state/model/command.js';

@@ -1,5 +1,6 @@
 /** Checks a partition set for partitions without an owner. */
-import { decodeWorker, ownerKey, PARTITIONS_MAX, WORKERS } from '#common/recipes/partitions.js';
+import { ownerKey } from '#common/recipes/partitions.js';
+import { decodeWorker, PARTITIONS_MAX, WORKERS } from '#common/recipes/sets.js';
 import type { RecipeObject } from '../recipe-index.js';
 import { keysUnder, type Problem, recordOf, STUCK_MS, type WorkState } from './work-state.js';
 

@@ -1,6 +1,6 @@
 /** A piece of work is an election, or one item of a set, such as a partition. This module reads its state. */
 import { PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/partitions.js';
+import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/sets.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { type GrantEntry, isHeld } from '../../state/model/grant-entry.js';
 import { type RecipeObject, recipeObject } from '../recipe-index.js';

@@ -1,5 +1,5 @@
 /** Turns the outcomes that clients report into the runs of their pieces of work. */
-import { decodeWorker, WORKERS } from '#common/recipes/partitions.js';
+import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
 import type { FailingWork } from './failing-work.js';
 import { type Outcome, pieceOf } from './outcome.js';
 import { RESERVED_MS } from './partitions-check.js';
@@ -30,6 +30,9 @@ export function recordRun(failing: FailingWork, state: PieceState, outcome: Outc
       const times = { startedAt: now - state.ageOf(token), delayMs: outcome.delayMs ?? rebalanceMs(state, piece) };
       return failing.addLast(piece, { ...run, ...times, end: 'stall' }, { client, error: STALLED });
     }
+    case 'item-failed':
+    case 'item-returned':
+    case 'item-stalled':
     case 'job-stalled':
     case 'waits-timed-out':
       return;

@@ -169,7 +169,7 @@ describe('a nested lock of a stalled callback', () => {
 });
 
 describe('isLive is false while this process waits for a callback', () => {
-  it.each(['lead', 'feed', 'partitions', 'mutex.run', 'once'] as const)('of %s that has stalled', async (name) => {
+  it.each(['lead', 'feed', 'mutex.run', 'once'] as const)('of %s that has stalled', async (name) => {
     const { cluster, a, sleep, start, staysLive, reasons } = await setUp();
     await start(
       RECIPES[name],

@@ -1,7 +1,7 @@
 /** Tests `progressTimeout` and `reportProgress` for every call that runs a callback under a lock. */
 import { describe, expect, it } from 'vitest';
 import { clusterCron } from '../../../client/cron-index.js';
-import { type Client, isLockLost, put, reportProgress } from '../../../client/index.js';
+import { isLive, type Client, isLockLost, put, reportProgress } from '../../../client/index.js';
 import { aborted, errorOf, never, startCluster, waitFor } from '../fixture.js';
 
 interface Handle {
@@ -194,8 +194,10 @@ describe('stalled partitions', () => {
     const { cluster, b, work } = await setUp();
     const owners = Array<string>(6).fill('-');
     const behavior = { stall };
+    const clients: Client[] = [];
     const join = async (name: string) => {
       const client = await cluster.connect(`worker-${name}`);
+      clients.push(client);
       const body: Body = async (partition) => {
         owners[partition.index] = name;
         partition.signal.addEventListener('abort', () => (owners[partition.index] = '-'));
@@ -207,7 +209,7 @@ describe('stalled partitions', () => {
     };
     for (const name of names) await join(name);
     await cluster.advance(2_000);
-    return { cluster, b, behavior, join, layout: () => owners.join('') };
+    return { cluster, b, clients, behavior, join, layout: () => owners.join('') };
   }
 
   it.each([{}, { rebalanceDelay: 100 }])('moves only the stalled partition, with %o', async (options) => {
@@ -230,6 +232,32 @@ describe('stalled partitions', () => {
     const { cluster, layout } = await startWorkers(['x', 'y'], (_name, index) => index === 0);
     await cluster.advance(60_000);
     expect(layout()).toMatch(/^-[xy]{5}$/);
+  });
+
+  it('needs a restart only of a worker whose partitions work elsewhere', async () => {
+    const stalls = (name: string, index: number) => name === 'x' || index === 5;
+    const { cluster, clients } = await startWorkers(['x', 'y', 'z'], stalls);
+    await cluster.advance(55_000);
+    expect(clients.map(isLive)).toEqual([false, true, true]);
+  });
+
+  it('keeps the rebalanceDelay and even shares beside a partition that stalls everywhere', async () => {
+    const obey: Body = ({ signal }) => aborted(signal);
+    const stalls = (_name: string, index: number) => index === 5;
+    const { cluster, clients, join, layout } = await startWorkers(
+      ['x', 'y', 'z'],
+      stalls,
+      { rebalanceDelay: 60_000 },
+      obey,
+    );
+    await cluster.advance(700_000);
+    const before = layout().slice(0, 5);
+    expect(['x', 'y', 'z'].map((name) => before.split(name).length - 1).sort((a, b) => a - b)).toEqual([1, 2, 2]);
+    await cluster.advanceUntil((clients[0] as Client).close());
+    await cluster.advance(15_000);
+    await join('w');
+    await cluster.advance(180_000);
+    expect(layout().slice(0, 5)).toBe(before.replaceAll('x', 'w'));
   });
 
   it('moves a partition whose callback obeys its signal, and balances again after the probation', async () => {

@@ -32,11 +32,12 @@ export interface WorkOutcome {
    *   partition-returned the callback of a partition returned after such a failure
    *   lock-stalled       the client aborted a stalled callback that held a lock or a term
    *   partition-stalled  the client aborted the stalled callback of a partition
+   *   item-failed, item-returned, item-stalled: the same three for an item of a work set
    *   job-stalled        the client aborted the stalled callback of a queue's job
    *   waits-timed-out    `count` calls have timed out within the client, behind its own holder of a lock
    */
   kind: string;
-  /** The full name of the lock, election, queue or partition set, such as `shop/queue/mail`. At most 1,024 bytes. */
+  /** The full name of the lock, election, queue or set, such as `shop/queue/mail`. At most 1,024 bytes. */
   name: Buffer;
   /** The index of the partition. */
   partition: number;
@@ -50,8 +51,12 @@ export interface WorkOutcome {
   error: string;
   /** The name of the client. A member keeps the first 200 characters. */
   client: string;
-  /** How long the next run of a partition is delayed on purpose, by a backoff or `rebalanceDelay`. Since 0.10.0. */
-  delayMs?: number | undefined;
+  /** How long the next run of a partition or item is delayed on purpose, by a backoff or `rebalanceDelay`. Since 0.10.0. */
+  delayMs?:
+    | number
+    | undefined;
+  /** The ID of a work set's item, as in the set's keys. At most 128 bytes. Since 0.10.0. */
+  item?: string | undefined;
 }
 
 function createBaseReportRequest(): ReportRequest {
@@ -163,6 +168,7 @@ function createBaseWorkOutcome(): WorkOutcome {
     error: "",
     client: "",
     delayMs: undefined,
+    item: undefined,
   };
 }
 
@@ -197,6 +203,9 @@ export const WorkOutcome: MessageFns<WorkOutcome> = {
     }
     if (message.delayMs !== undefined) {
       writer.uint32(72).uint32(message.delayMs);
+    }
+    if (message.item !== undefined) {
+      writer.uint32(82).string(message.item);
     }
     return writer;
   },
@@ -286,6 +295,14 @@ export const WorkOutcome: MessageFns<WorkOutcome> = {
             message.delayMs = reader.uint32();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.item = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -312,6 +329,7 @@ export const WorkOutcome: MessageFns<WorkOutcome> = {
     message.error = object.error ?? "";
     message.client = object.client ?? "";
     message.delayMs = object.delayMs ?? undefined;
+    message.item = object.item ?? undefined;
     return message;
   },
 };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, type Partition, type PartitionsOptions, put } from '../../../../client/index.js';
-import { planFor } from '../../../../client/recipes/partitions/partition-plan.js';
+import { sharesOf, sliceOf } from '../../../../client/recipes/sets/shares.js';
 import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
 import { countCommands } from '../../fixture-internals.js';
 
@@ -193,9 +193,14 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
   });
 });
 
-it('planFor assigns each unowned work partition to exactly one worker, even if workers outnumber them', () => {
+it('the plan assigns each unowned work partition to exactly one worker, even if workers outnumber them', () => {
   const workers = ['a', 'b', 'c', 'd', 'e'];
-  const claims = (count: number) => workers.map((self) => planFor(self, workers, new Map([[1, 'd']]), count).claims);
+  const seats = new Map(workers.map((id) => [id, { owned: Number(id === 'd') }]));
+  const claims = (count: number) =>
+    workers.map((self) => {
+      const { start, length } = sliceOf(self, seats, sharesOf(seats, count));
+      return [0, 2, 3, 4, 5, 6].slice(start, start + length);
+    });
   expect(claims(3)).toEqual([[0], [2], [], [], []]);
   expect(claims(7)).toEqual([[0, 2], [3, 4], [5], [], [6]]);
 });

@@ -4,7 +4,8 @@ import type { ClientState } from '../../../../client/calls/caller.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
 import {
   EARLY_REQUESTS_MAX,
-  OUTCOMES_PER_NAME_MAX,
+  BACKLOG_INTERVAL_MS,
+  UNSENT_MAX,
   REPORT_INTERVAL_MS,
   WorkReports,
 } from '../../../../client/recipes/runtime/work-reports.js';
@@ -45,15 +46,20 @@ describe('WorkReports', () => {
     expect(requests).toEqual([[{ kind: 'partition-failed', ...names, ...numbers }]]);
   });
 
-  it('sends one bounded request per interval, with room for other work, and none when idle', async () => {
+  it('sends a bounded backlog in bounded requests, with room for other work, and none when idle', async () => {
     const { clock, reports, requests } = startReports();
     reports.add(FAILED);
     await clock.advance(0);
     for (let partition = 0; partition < 4_096; partition += 1) reports.add({ ...FAILED, partition });
-    for (let index = 0; index < 1_000; index += 1) reports.add({ kind: 'lock-stalled', name: `m/${index}`, token: 1 });
+    reports.add({ kind: 'lock-stalled', name: 'm', token: 1 });
+    await clock.advance(REPORT_INTERVAL_MS + BACKLOG_INTERVAL_MS);
+    expect(requests.map(({ length }) => length)).toEqual([1, OUTCOMES_MAX, OUTCOMES_MAX]);
+    expect(requests[1]?.map(({ kind }) => kind)).toContain('lock-stalled');
+    for (let index = 0; index < 4_096; index += 1) reports.add({ kind: 'lock-stalled', name: `m/${index}`, token: 1 });
     await clock.advance(10 * REPORT_INTERVAL_MS);
-    expect(requests.map(({ length }) => length)).toEqual([1, OUTCOMES_MAX]);
-    expect(requests[1]?.filter(({ kind }) => kind === FAILED.kind)).toHaveLength(OUTCOMES_PER_NAME_MAX);
+    const sent = requests.flat();
+    expect(sent.filter(({ kind }) => kind === FAILED.kind)).toHaveLength(1 + UNSENT_MAX.perName);
+    expect(sent).toHaveLength(1 + 2 * OUTCOMES_MAX + UNSENT_MAX.total);
   });
 
   it('sends a few returned terms per interval at once, and keeps the longest of repeated failures', async () => {
@@ -64,7 +70,7 @@ describe('WorkReports', () => {
     expect(requests).toHaveLength(1 + EARLY_REQUESTS_MAX);
     for (const durationMs of [30_000, 0]) reports.add({ ...FAILED, durationMs });
     await clock.advance(REPORT_INTERVAL_MS);
-    expect(requests.at(-1)?.at(-1)).toMatchObject({ durationMs: 30_000 });
+    expect(requests.at(-1)?.find(({ kind }) => kind === FAILED.kind)).toMatchObject({ durationMs: 30_000 });
   });
 
   it('repeats a lasting condition once a minute, until it has ended', async () => {

@@ -6,7 +6,7 @@ import type { Focus } from './focus.js';
 import type { FocusedMutant } from './mutant.js';
 
 const ATTEMPT = 'client/recipes/queue/queue-attempt.ts';
-const PARTITIONS = 'client/recipes/partitions/partitions.ts';
+const BALANCER = 'client/recipes/sets/balancer.ts';
 
 function seedsWith(isWanted: (seed: number) => boolean): Focus {
   return { from: WRONG_CLOCK_SEEDS.from, isNarrow: true, needs: ({ seed, voters }) => voters <= 3 && isWanted(seed) };
@@ -91,22 +91,18 @@ export const PROGRESS_MUTANTS: readonly FocusedMutant[] = [
     name: 'replacement waits for the rebalance delay',
     focus: SURGE,
     hazard: 'A surge deploy leaves partitions without an owner.',
-    replacements: [{ file: PARTITIONS, find: 'early.claims.length > 0', replace: 'early.claims.length < 0' }],
+    replacements: [{ file: BALANCER, find: 'early.length > 0', replace: 'early.length < 0' }],
   },
   {
     name: 'slow surge counts as a scale-up',
     focus: SURGE,
     hazard: 'The partitions of a replaced worker wait for that worker to return.',
-    replacements: [
-      { file: 'client/recipes/partitions/expected-workers.ts', find: 'MAX = 600_000', replace: 'MAX = 0' },
-    ],
+    replacements: [{ file: 'client/recipes/sets/expected-workers.ts', find: 'MAX = 600_000', replace: 'MAX = 0' }],
   },
   {
     name: 'rebalance delay never ends',
     focus: SURGE,
     hazard: 'The shares stay uneven after a deploy.',
-    replacements: [
-      { file: PARTITIONS, find: '&& waitMs > 0) return waitMs', replace: '&& waitMs < Infinity) return Infinity' },
-    ],
+    replacements: [{ file: BALANCER, find: 'rebalanceDelay - now', replace: 'Infinity' }],
   },
 ];

@@ -2,7 +2,6 @@
 import { FEED_WITHOUT_SINK, workWith } from './focus.js';
 import type { Mutant } from './mutant.js';
 
-const PARTITIONS = 'client/recipes/partitions/partitions.ts';
 const FEED = 'client/recipes/feed/feed.ts';
 const QUEUE = 'state/txn/queue.ts';
 
@@ -11,9 +10,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'partition held without its lease',
     focus: workWith('partitions', 'pause'),
     hazard: 'A paused worker still passes assertHeld when another worker has its partitions.',
-    replacements: [
-      { file: 'client/recipes/partitions/assignment.ts', find: 'this.#lease.assertAlive();', replace: '' },
-    ],
+    replacements: [{ file: 'client/recipes/sets/assignment.ts', find: 'this.#lease.assertAlive();', replace: '' }],
   },
   {
     name: 'partition claimed without a comparison',
@@ -21,9 +18,9 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     hazard: 'A worker with an outdated view takes a partition from its owner.',
     replacements: [
       {
-        file: PARTITIONS,
-        find: 'cmp(this.#keyOf(index)).absent()',
-        replace: 'cmp(this.#keyOf(index)).version.lessThan(99)',
+        file: 'client/recipes/sets/set-writer.ts',
+        find: 'cmp(this.#ownerKey(id)).absent()',
+        replace: 'cmp(this.#ownerKey(id)).version.lessThan(99)',
       },
     ],
   },
@@ -31,7 +28,9 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'handover does not wait',
     focus: workWith('partitions'),
     hazard: "A partition moves while the old owner's function is running.",
-    replacements: [{ file: PARTITIONS, find: 'this.#settings.stopTimeout, running', replace: '1, running' }],
+    replacements: [
+      { file: 'client/recipes/sets/owned-items.ts', find: 'spec.stopTimeout, run.running', replace: '1, run.running' },
+    ],
   },
   {
     name: 'remainder of partitions unassigned',
@@ -39,7 +38,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     hazard: 'Some partitions never get an owner.',
     replacements: [
       {
-        file: 'client/recipes/partitions/partition-plan.ts',
+        file: 'client/recipes/sets/shares.ts',
         find: 'base + Number(larger.has(worker))',
         replace: 'base',
       },

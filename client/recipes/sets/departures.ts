@@ -1,7 +1,7 @@
 /**
  * Ends the reservation for a worker that stops while the workers return from an outage. That worker may have no key whose
- * deletion the others could see, so it writes its lease IDs to `partitions/NAME/departed/LEASE` and removes the key at
- * once. The waiting worker reads that write, and the owners of each partition, from the history. After any failure,
+ * deletion the others could see, so it writes its lease IDs to the set's key `departed/LEASE` and removes the key at
+ * once. The waiting worker reads that write, and the owners of each item, from the history. After any failure,
  * the reservation lasts its TTL.
  */
 import { parseJsonObject } from '#common/recipes/fields.js';
@@ -18,7 +18,7 @@ const DEPARTED = 'departed/';
 /** Beyond this many leases, further departures are ignored. */
 const DEPARTED_LEASES_MAX = 100_000;
 
-/** Gives up the partitions of `leases`, in the one round trip that the worker has to revoke its lease. */
+/** Gives up the items of `leases`, in the one round trip that the worker has to revoke its lease. */
 export function announceDeparture({ deps, lease }: Worker, prefix: string, leases: readonly LeaseId[]): void {
   // etcd could apply the three writes in any order.
   if (!deps.isExactlyOnce()) return;
@@ -41,10 +41,10 @@ interface DeparturesSpec {
   readonly onChange: () => void;
 }
 
-/** Follows the departures from a partition set, until `close` or the end of the worker's period. */
+/** Follows the departures from a set, until `close` or the end of the worker's period. */
 export class Departures {
   readonly #prefix: string;
-  /** The first and last lease of each owner key since `after`. A returning worker can reclaim a partition of its successor. */
+  /** The first and last lease of each owner key since `after`. A returning worker can reclaim an item of its successor. */
   readonly #formerOwners: Map<string, { first?: LeaseId | undefined; last?: LeaseId | undefined }>;
   readonly #departed = new Set<unknown>();
   readonly #watch: Watch;
@@ -58,12 +58,12 @@ export class Departures {
     this.#read(onChange).catch((error: unknown) => logFailure(deps, error));
   }
 
-  /** Returns whether `copy` has free partitions, and only stopped workers have owned them. */
+  /** Returns whether `copy` has free items, and only stopped workers have owned them. */
   endsReservation(copy: RangeMirror): boolean {
     const isBehind = [...copy.keys.values()].some(({ modRevision }) => modRevision > this.#revision);
-    const freePartitions = [...this.#formerOwners].filter(([key]) => !copy.keys.has(key));
-    // A partition without a known owner adds undefined, which is never among the departed leases.
-    const leases = freePartitions.flatMap(([, { first, last }]) => [first, last]);
+    const freeItems = [...this.#formerOwners].filter(([key]) => !copy.keys.has(key));
+    // An item without a known owner adds undefined, which is never among the departed leases.
+    const leases = freeItems.flatMap(([, { first, last }]) => [first, last]);
     return !isBehind && leases.length > 0 && leases.every((lease) => this.#departed.has(lease));
   }
 
@@ -95,5 +95,5 @@ export class Departures {
 }
 
 function logFailure({ logger }: WorkDeps, error: unknown): void {
-  logger.debug(`the partitions of a stopped worker stay reserved: ${messageOf(error)}`);
+  logger.debug(`the items of a stopped worker stay reserved: ${messageOf(error)}`);
 }

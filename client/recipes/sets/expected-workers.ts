@@ -1,8 +1,8 @@
 /**
- * Distinguishes a restart from a surge deploy. While fewer workers run than expected, free partitions are reserved for
+ * Distinguishes a restart from a surge deploy. While fewer workers run than expected, free items are reserved for
  * the missing workers. Each worker stores the expected number in its record, so the number outlives a deploy.
  */
-import type { WorkerRecord } from '#common/recipes/partitions.js';
+import type { WorkerRecord } from '#common/recipes/sets.js';
 import type { LeaseId } from '../../core/ids.js';
 
 /** The running workers, from the newest to the oldest. */
@@ -19,11 +19,11 @@ export function stableAfterMs(expected: number, running: number, rebalanceDelay:
 
 /**
  * Returns the expected number of workers for a worker that has just joined, or 0 if the set is new. `remembered` is the
- * number that the worker stored before it lost its lease.
+ * number that the worker stored before it lost its lease, and `ownedCounts` has the number of items of each owner.
  */
 export function inheritExpected(
   workers: Workers,
-  owners: ReadonlyMap<number, unknown>,
+  ownedCounts: readonly number[],
   count: number,
   remembered: number | undefined,
 ): number {
@@ -31,18 +31,22 @@ export function inheritExpected(
   if (stored < Infinity) return stored;
   if (remembered !== undefined) return remembered;
   // Workers of 0.2.0 store no number. The average share of the owners gives an estimate.
-  return owners.size === 0 ? 0 : Math.round((new Set(owners.values()).size * count) / owners.size);
+  const owned = ownedCounts.reduce((sum, one) => sum + one, 0);
+  return owned === 0 ? 0 : Math.round((ownedCounts.length * count) / owned);
 }
 
-/** Returns how many partitions each worker may own by claiming before its `rebalanceDelay` has passed. */
+export function isMissingWorkers(workers: Workers): boolean {
+  return workers.size < lowestExpected(workers);
+}
+
+/** Returns how many items each worker may own by claiming before its `rebalanceDelay` has passed. */
 export function earlyLimits(workers: Workers, count: number): (worker: LeaseId) => number {
-  const expected = lowestExpected(workers);
-  const limit = workers.size >= expected ? count : Math.max(1, Math.floor(count / expected));
+  const limit = isMissingWorkers(workers) ? Math.max(1, Math.floor(count / lowestExpected(workers))) : count;
   // A worker of 0.2.0 may wait for the whole delay, so the others leave no partitions for it.
   return (worker) => (workers.get(worker)?.expected === undefined ? 0 : limit);
 }
 
-/** A worker that was disconnected can store an outdated number. The lowest number reserves the fewest partitions. */
+/** A worker that was disconnected can store an outdated number. The lowest number reserves the fewest items. */
 function lowestExpected(workers: Workers): number {
   return [...workers.values()].reduce((lowest, { expected = Infinity }) => Math.min(lowest, expected), Infinity);
 }

@@ -1,0 +1,137 @@
+/**
+ * Decides whether a worker is to blame for the failures of its items. The evidence is the items that were healthy until they
+ * failed here. An item that fails on the next worker too is no evidence, so a broken item or database blames no worker for long.
+ */
+import { recoveryMsAfter, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import type { Entry } from './set-board.js';
+
+/** The wait before a trial. Its maximum, a trial and the handovers together stay below half an hour. */
+const PROBATION_MS = { min: 30_000, max: 480_000 } as const;
+/** The wait of a worker beside workers of 0.9.0 or older, which know no trial. */
+const STALL_PROBATION_MS = { min: 30_000, max: 1_800_000 } as const;
+/** A probation starts at its minimum again if the previous one ended this long ago. */
+const FORGOTTEN_MS = 1_800_000;
+
+/** A period that doubles when it starts again after its end. */
+class Probation {
+  readonly #range: { readonly min: number; readonly max: number };
+  #ms: number;
+  #endsAt: number | undefined;
+
+  constructor(range: { readonly min: number; readonly max: number }) {
+    this.#range = range;
+    this.#ms = range.min;
+  }
+
+  start(now: number): void {
+    const { min, max } = this.#range;
+    const endedMs = this.#endsAt === undefined ? 0 : now - this.#endsAt;
+    if (endedMs > FORGOTTEN_MS) this.#ms = min;
+    else if (endedMs > 0) this.#ms = Math.min(2 * this.#ms, max);
+    this.#endsAt = now + this.#ms;
+  }
+
+  isRunning(now: number): boolean {
+    return this.#endsAt !== undefined && now < this.#endsAt;
+  }
+}
+
+/** What a worker knows about itself and the others. */
+export interface Standing {
+  /** The number of healthy items that it owns. */
+  readonly owned: number;
+  /** The number that each worker would own in an even split, rounded down. */
+  readonly evenShare: number;
+  readonly isOtherUnblamed: boolean;
+}
+
+export class Blame {
+  /** The evidence, oldest first. Each item has its number of failures when it last failed here. */
+  readonly #failedHere = new Map<string, { readonly failures: number; readonly at: number }>();
+  /** The part of the evidence that has neither recovered nor failed on another worker yet. */
+  readonly #undecided = new Set<string>();
+  readonly #probation = new Probation(PROBATION_MS);
+  readonly #stallProbation = new Probation(STALL_PROBATION_MS);
+  #longestMs = 0;
+  #isBlamed = false;
+  #isSuspect = false;
+  /** `filledAt` is the time since which the worker has owned `quota` healthy items. */
+  #trial: { readonly quota: number; filledAt?: number | undefined } | undefined;
+
+  /** Whether most of the worker's items have failed. */
+  get isBlamed(): boolean {
+    return this.#isBlamed;
+  }
+
+  /** Whether the worker is blamed while another one is not. */
+  get isSuspect(): boolean {
+    return this.#isSuspect;
+  }
+
+  get quota(): number | undefined {
+    return this.#trial?.quota;
+  }
+
+  hasStalledRecently(now: number): boolean {
+    return this.#stallProbation.isRunning(now);
+  }
+
+  /** Records a failed run. `failures` is 1 if the item was healthy until then. */
+  failed(
+    id: string,
+    run: { readonly failures: number; readonly ms: number; readonly isStall: boolean },
+    now: number,
+  ): void {
+    const { failures, ms, isStall } = run;
+    if (isStall) this.#stallProbation.start(now);
+    if (!this.#failedHere.delete(id) && failures > 1) return;
+    if (this.#failedHere.size === 0 && !this.#isBlamed) this.#longestMs = 0;
+    this.#failedHere.set(id, { failures, at: now });
+    if (ms < SERIES_GAP_MS) this.#longestMs = Math.max(this.#longestMs, ms);
+    if (!this.#isBlamed || failures > 1) return;
+    this.#trial = undefined;
+    this.#probation.start(now);
+  }
+
+  /** Takes an item out of the evidence if it is gone, or has failed elsewhere since. */
+  observe(id: string, { exists, failure }: Entry): void {
+    const here = this.#failedHere.get(id);
+    if (here !== undefined && (!exists || (failure?.failures ?? 0) > here.failures)) this.#failedHere.delete(id);
+    if (failure !== undefined && this.#failedHere.has(id)) this.#undecided.add(id);
+    else this.#undecided.delete(id);
+  }
+
+  /** Records that an item works again on this worker. */
+  recovered(id: string): void {
+    this.#failedHere.delete(id);
+  }
+
+  update({ owned, evenShare, isOtherUnblamed }: Standing, now: number): void {
+    // An earlier trial would take an item that has never left its healthy worker.
+    const isTrialDue = !this.#probation.isRunning(now) && this.#undecided.size === 0;
+    if (this.#isSuspect && isTrialDue) this.#runTrial(owned, evenShare, now);
+    if (!this.#isSuspect) this.#forgetOld(now);
+    const isBlamed = this.#failedHere.size > owned;
+    if (isBlamed && !this.#isBlamed) this.#probation.start(now);
+    this.#isBlamed = isBlamed;
+    this.#isSuspect = isBlamed && isOtherUnblamed;
+    if (!this.#isSuspect) this.#trial = undefined;
+  }
+
+  /** Requests one more item, and clears the evidence when that item has run for long enough. */
+  #runTrial(owned: number, evenShare: number, now: number): void {
+    const trial = (this.#trial ??= { quota: owned + 1 });
+    trial.filledAt = owned >= trial.quota ? (trial.filledAt ?? now) : undefined;
+    const hasPassed = trial.filledAt !== undefined && now - trial.filledAt >= recoveryMsAfter(this.#longestMs);
+    const hasItsShare = trial.quota > evenShare;
+    if (hasPassed || hasItsShare) this.#failedHere.clear();
+  }
+
+  #forgetOld(now: number): void {
+    for (const [id, { at }] of this.#failedHere) {
+      if (now - at < SERIES_GAP_MS) return;
+      this.#failedHere.delete(id);
+      this.#undecided.delete(id);
+    }
+  }
+}

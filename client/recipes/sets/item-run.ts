@@ -1,0 +1,257 @@
+/** One ownership of an item. It calls the application's function, and again after each error. */
+import { shortClientName } from '#common/client-name.js';
+import { type ItemFailure, OWNERS, TRIED_MAX } from '#common/recipes/sets.js';
+import { OUTCOME_TEXT_LENGTH_MAX, recoveryMsAfter, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import { pause } from '../../calls/waiting.js';
+import { backoffMs } from '../../core/backoff.js';
+import type { LeaseId } from '../../core/ids.js';
+import { messageOf } from '../../core/quorate-error.js';
+import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
+import type { Timer } from '../../lib/clock.js';
+import { logLateError } from '../runtime/late-errors.js';
+import { jittered, JITTERED_MS_MAX, nextJitteredBase } from '../runtime/restart-backoff.js';
+import { runWork, type Thrown, type Work, type WorkEnd } from '../runtime/runner.js';
+import { enclosingTasks } from '../runtime/running-tasks.js';
+import { runWatched, stopWatching, type Watched } from '../runtime/watchdog.js';
+import type { Outcome } from '../runtime/work-reports.js';
+import type { Worker } from '../runtime/worker.js';
+import { Assignment } from './assignment.js';
+import type { Blame } from './blame.js';
+import type { HungCallbacks } from './hung-callbacks.js';
+import type { ItemNames, ItemSource, SetSpec } from './item-source.js';
+import type { StoredFailure } from './set-board.js';
+
+const SINGLE_FAILURE_WEIGHT = 0.6;
+
+export interface RunHost {
+  readonly worker: Worker;
+  readonly spec: SetSpec;
+  readonly source: ItemSource;
+  readonly blame: Blame;
+  readonly hung: HungCallbacks;
+  isWorker(lease: LeaseId): boolean;
+  /** Called when `failure` has changed, or the assignment has ended. */
+  onChange(id: string): void;
+}
+
+export class ItemRun {
+  readonly id: string;
+  /** The argument of the current run. The runs of a partition share one. */
+  assignment: Assignment;
+  /** Resolves when the function has returned or stalled, or when it has ended after a stop. */
+  readonly running: Promise<void>;
+  /** Set from a failed run, also of an earlier owner, until the item has recovered. */
+  failure: ItemFailure | undefined;
+  /** The failed runs in a row under this ownership. */
+  failuresHere = 0;
+  /** True between a failed run and the next one. */
+  isWaiting = false;
+  readonly #host: RunHost;
+  readonly #names: ItemNames;
+  #startedAt = 0;
+  #recovery: Timer | undefined;
+
+  constructor(host: RunHost, id: string, token: number, inherited: StoredFailure | undefined) {
+    this.id = id;
+    this.failure = inherited;
+    this.#host = host;
+    this.#names = host.spec.namesOf(id);
+    this.assignment = this.#assign(token);
+    this.running = new Promise((resolve, reject) => void this.#run(inherited, resolve).then(resolve, reject));
+  }
+
+  /** Ends the ownership in this process. The worker then releases the item. */
+  end(reason: string): void {
+    this.assignment.end(reason);
+    this.#recovery?.cancel();
+    this.#host.onChange(this.id);
+  }
+
+  /** Forgets the failures, because the item works, has a new value, or is gone. */
+  recover(): void {
+    if (this.failure === undefined) return;
+    this.failure = undefined;
+    this.#host.blame.recovered(this.id);
+    this.#host.onChange(this.id);
+  }
+
+  get #mayStart(): boolean {
+    return !this.assignment.signal.aborted && !this.#host.worker.signal.aborted;
+  }
+
+  /** Describes the work in the log, and identifies it across leases. */
+  get #name(): string {
+    return `${this.#names.text} of ${this.#host.spec.label}`;
+  }
+
+  #assign(token: number): Assignment {
+    const { worker, spec } = this.#host;
+    const onGone = (): void => this.end(`the ${spec.noun} was released`);
+    return new Assignment(spec.prefix + OWNERS + this.id, token, worker, onGone);
+  }
+
+  async #run(inherited: StoredFailure | undefined, abandon: () => void): Promise<void> {
+    const { worker, spec, source } = this.#host;
+    const { clock, random, logger } = worker.deps;
+    if (inherited !== undefined && inherited.backoffMs > 0)
+      await this.#wait(inherited.seenAt + jittered(inherited.backoffMs, random) - clock.now());
+    for (let errors = 1; this.#mayStart; errors += 1) {
+      const { assignment } = this;
+      const prepared = source.prepare(this.id, assignment);
+      const body = typeof prepared === 'function' ? prepared : await prepared.catch((error) => this.#reject(error));
+      if (body === undefined) return;
+      if (this.failure?.kind === 'invalid') this.recover();
+      const end = await this.#runOnce(body, abandon);
+      if (end.fate === 'unstarted') return;
+      if (end.fate === 'done') return this.#returned();
+      if (end.fate === 'interrupted') return logLateError(logger, `the ended ${this.#name}`, end.error);
+      const delayMs = this.#threw(end, errors);
+      worker.warn(`${this.#names.text} failed and starts again: ${messageOf(end.error)}`, end.error);
+      if (spec.noun === 'item' && this.#mayStart) {
+        // The loops, connections and listeners of the failed run must not pile up beside the next runs.
+        this.assignment = this.#assign(assignment.token);
+        assignment.end('the callback has failed');
+      }
+      await this.#wait(delayMs);
+    }
+  }
+
+  /** Records that the value is invalid. No run follows on this worker until the value changes. */
+  #reject(error: unknown): undefined {
+    const { worker } = this.#host;
+    if (!this.#mayStart) return;
+    worker.warn(`${this.#names.text} does not start: ${messageOf(error)}`);
+    this.isWaiting = true;
+    this.#fail('invalid', error, 0);
+  }
+
+  #runOnce(body: () => unknown, abandon: () => void): Promise<WorkEnd<void> | { readonly fate: 'unstarted' }> {
+    const { worker } = this.#host;
+    const { deps, lease } = worker;
+    const { assignment } = this;
+    const work: Work = {
+      kind: 'partition',
+      name: this.#name,
+      lease,
+      owner: assignment,
+      causeOf: () => (assignment.signal.aborted ? 'afterStop' : undefined),
+      traced: () => ({ target: 'partition', ...this.#names.traced, handle: assignment }),
+    };
+    const stop = (): void => assignment.windDown('the worker is stopping');
+    const start = (): Promise<void> => {
+      this.#startedAt = deps.clock.now();
+      assignment.assertHeld();
+      return worker.call(() => this.#call(body, abandon), { stop });
+    };
+    return runWork(deps, work, () => this.#mayStart, start);
+  }
+
+  async #call(body: () => unknown, abandon: () => void): Promise<void> {
+    const { worker, spec, hung } = this.#host;
+    const { deps, lease } = worker;
+    const { assignment } = this;
+    const describe = (): CallbackRun => ({ owner: spec.label, item: this.#names.text });
+    const watched: Watched = {
+      subject: 'the callback',
+      handle: assignment,
+      describe: () => this.#name,
+      lease,
+      task: enclosingTasks().at(-1),
+      isWatched: () => !assignment.isEnded,
+      identify: () => this.#stallReport(),
+      onStall: ({ detail }) => {
+        worker.warn(`${this.#names.text} is released: ${detail}`);
+        hung.add(assignment, this.id, this.#name);
+        this.#fail('stall', detail, deps.clock.now() - this.#startedAt);
+        this.end(detail);
+        abandon();
+      },
+    };
+    const { failure } = this;
+    if (failure !== undefined)
+      this.#recovery = deps.clock.setTimer(() => this.recover(), recoveryMsOf(failure), { unref: true });
+    try {
+      await runWatched(deps, spec, watched, () => runObserved(deps.logger, describe, body));
+      if (!assignment.signal.aborted) stopWatching(deps.logger, assignment, `the function of ${this.#name}`);
+    } finally {
+      this.#recovery?.cancel();
+      hung.remove(assignment);
+    }
+  }
+
+  #returned(): void {
+    if (!this.#mayStart) return;
+    if (this.failuresHere > 0 || this.failure !== undefined) this.#report('returned', {});
+    this.recover();
+  }
+
+  /** Records an error, unless an outage has caused it, and returns the delay before the next run. */
+  #threw({ error, causes }: Thrown, errors: number): number {
+    const { worker, spec } = this.#host;
+    const { clock, random } = worker.deps;
+    const durationMs = clock.now() - this.#startedAt;
+    const quickMs = spec.noun === 'partition' ? backoffMs(errors, random) : undefined;
+    if (causes.includes('outage')) return quickMs ?? jittered(nextJitteredBase(0, 0), random);
+    if (spec.noun === 'item') this.#fail('error', error, durationMs);
+    else this.#countHere(durationMs);
+    const delayMs = quickMs ?? jittered(this.failure?.backoffMs ?? 0, random);
+    // Another worker may start the next run of an item, and draws its own jitter.
+    this.#report('failed', { count: this.failuresHere, durationMs, delayMs: quickMs ?? this.#longestDelayMs, error });
+    return delayMs;
+  }
+
+  #countHere(durationMs: number): void {
+    this.failuresHere = durationMs < SERIES_GAP_MS ? this.failuresHere + 1 : 1;
+  }
+
+  #fail(kind: ItemFailure['kind'], error: unknown, durationMs: number): void {
+    const { worker, spec, blame } = this.#host;
+    const { lease, deps } = worker;
+    const { failures = 0, tried = [], backoffMs: lastMs = 0, longestMs = 0 } = this.failure ?? {};
+    const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
+    const hasBackoff = spec.noun === 'item' && kind !== 'invalid';
+    this.#countHere(durationMs);
+    this.failure = {
+      kind,
+      failures: failures + 1,
+      error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
+      client: shortClientName(deps.instance),
+      tried: [...others, lease.id].slice(-TRIED_MAX),
+      backoffMs: hasBackoff ? nextJitteredBase(lastMs, durationMs) : 0,
+      longestMs: durationMs < SERIES_GAP_MS ? Math.max(longestMs, Math.round(durationMs)) : 0,
+    };
+    blame.failed(this.id, { failures: failures + 1, ms: durationMs, isStall: kind === 'stall' }, deps.clock.now());
+    this.#host.onChange(this.id);
+  }
+
+  get #longestDelayMs(): number {
+    return Math.min(JITTERED_MS_MAX, 2 * (this.failure?.backoffMs ?? 0));
+  }
+
+  /** A stalled item has a new owner at once, which waits for the backoff. A partition may wait for `rebalanceDelay`. */
+  #stallReport(): Outcome {
+    const { noun, rebalanceDelay } = this.#host.spec;
+    return this.#outcome('stalled', { delayMs: noun === 'item' ? JITTERED_MS_MAX : rebalanceDelay });
+  }
+
+  #report(end: 'failed' | 'returned', fields: Partial<Outcome>): void {
+    this.#host.worker.deps.reports?.add(this.#outcome(end, fields));
+  }
+
+  #outcome(end: 'failed' | 'returned' | 'stalled', fields: Partial<Outcome>): Outcome {
+    const { noun, prefix } = this.#host.spec;
+    const { token } = this.assignment;
+    return { kind: `${noun}-${end}`, name: prefix.slice(0, -1), token, ...this.#names.reported, ...fields };
+  }
+
+  async #wait(ms: number): Promise<void> {
+    this.isWaiting = true;
+    await pause(this.#host.worker.deps.clock, Math.max(0, ms), this.assignment.signal).catch(() => undefined);
+    this.isWaiting = false;
+  }
+}
+
+/** A single failure is no finding, and is forgotten once a run has clearly outlasted it. The trial of its worker waits for that. */
+function recoveryMsOf({ failures, longestMs }: ItemFailure): number {
+  return recoveryMsAfter(failures === 1 ? longestMs * SINGLE_FAILURE_WEIGHT : longestMs);
+}
