@@ -1,6 +1,7 @@
 /** Reads the state of a work set's items from its keys. */
 import { decodeFailure, decodeWorker, FAILURES, OWNERS, WORKERS } from '#common/recipes/sets.js';
-import { itemId, workSetPrefix } from '#common/recipes/work-sets.js';
+import { itemId } from '#common/platform/item-id.js';
+import { workSetPrefix } from '#common/recipes/work-sets.js';
 import { get } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';

@@ -1,5 +1,5 @@
 /** The keys under a prefix as the items of a work set. Only the owner of an item decodes its value. */
-import { itemId } from '#common/recipes/work-sets.js';
+import { itemId } from '#common/platform/item-id.js';
 import type { WatchBatch } from '../../api/watch.js';
 import { pause } from '../../calls/waiting.js';
 import type { KeyValue } from '../../wire/key-value.js';

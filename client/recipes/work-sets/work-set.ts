@@ -1,6 +1,7 @@
 /** Runs one callback for each key under a prefix. The workers of `../sets` share the keys. */
 import { isUtf8 } from 'node:buffer';
-import { keyOfItemId, withDigest, workSetPrefix } from '#common/recipes/work-sets.js';
+import { withDigest } from '#common/platform/item-id.js';
+import { keyOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
