@@ -163,12 +163,15 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
   const forgetStop = enforceStopTimeout(deps, task, grant, call.options);
   const { abandon, options } = call;
   const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, task });
-  const callBody = (): Promise<Result> | Result => {
-    if (options.progressTimeout === undefined) return call.body(grant);
+  // The watchdog starts outside the task's async context, which the abort listeners of a stall would otherwise inherit.
+  const watch = (start: () => Promise<Result>): Promise<Result> => {
+    if (options.progressTimeout === undefined) return start();
     const limit = { progressTimeout: progressTimeoutOf(deps, options), task, blocksCaller: abandon === undefined };
-    return runWithProgressTimeout(deps, grant, limit, () => call.body(grant));
+    return Promise.resolve(runWithProgressTimeout(deps, grant, limit, start));
   };
-  return tasks.run(task, callBody, async (work) => {
+  const callBody = (): Promise<Result> | Result => call.body(grant);
+  return tasks.run(task, callBody, async (start) => {
+    const work = watch(start);
     let loss: QuorateError | undefined;
     try {
       const result = await work.finally(() => {

@@ -154,14 +154,15 @@ export class RunningTasks {
     }
   }
 
-  /** Runs and tracks a callback, and then `finish`. The code inside the callback counts as a caller from `task`. */
+  /** Tracks `task` until `supervise`, which starts the callback, has ended. Only the callback counts as a caller from `task`. */
   run<Result>(
     task: Task,
     callback: () => Promise<Result> | Result,
-    finish = (work: Promise<Result>): Promise<Result> => work,
+    supervise = (start: () => Promise<Result>): Promise<Result> => start(),
   ): Promise<Result> {
     this.#add(task);
-    return frames.quorateCallback(finish(context.run(task, callback)), () => this.remove(task));
+    const work = supervise(() => context.run(task, callback));
+    return frames.quorateCallback(work, () => this.remove(task));
   }
 
   /** Tracks a worker or schedule until `work` settles. */

@@ -1,7 +1,9 @@
 /** Tests `progressTimeout` and `reportProgress` for every call that runs a callback under a lock. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { clusterCron } from '../../../client/cron-index.js';
-import { isLive, type Client, isLockLost, put, reportProgress } from '../../../client/index.js';
+import { type Client, connect, isLive, isLockLost, put, reportProgress } from '../../../client/index.js';
+import { silentLogger } from '../../../client/lib/logger.js';
+import { startServer } from '../../../server/index.js';
 import { aborted, errorOf, never, startCluster, waitFor } from '../fixture.js';
 
 interface Handle {
@@ -138,6 +140,35 @@ describe.each(['lead', 'partitions', 'feed'] as const)('a stalled callback of %s
     await cluster.advance(35_000);
     expect(handles).toHaveLength(0);
     await waitFor(cluster, () => handles.length === 1);
+  });
+});
+
+// Only real timers have an async context.
+describe.each(['locks.request', 'mutex.run'] as const)('an abort listener of a stalled %s', (name) => {
+  /** Returns the result of `listener`, which runs when the callback stalls. */
+  async function afterStall(listener: (client: Client) => Promise<unknown>): Promise<unknown> {
+    const server = await startServer({ dataDir: ':memory:' });
+    const client = await connect(server, { logger: silentLogger });
+    onTestFinished(() => client.close({ timeout: 0 }).then(() => server.stop()));
+    return new Promise((resolve) => {
+      const body = ({ signal }: Handle): Promise<void> => {
+        signal.addEventListener('abort', () => resolve(listener(client)));
+        return never();
+      };
+      RECIPES[name](client, body, { progressTimeout: 1 }).catch(() => undefined);
+    });
+  }
+
+  it('can request the lock again', async () => {
+    expect(await afterStall((client) => client.mutex('w').run(() => 'again'))).toBe('again');
+  });
+
+  it('is no part of the callback, so it starts no work in a closing client', async () => {
+    const result = afterStall((client) => {
+      void client.close({ timeout: 500 });
+      return client.mutex('other').run(() => 'started');
+    });
+    await expect(result).rejects.toMatchObject({ code: 'CLOSED' });
   });
 });
 
