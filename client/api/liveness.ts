@@ -27,5 +27,6 @@ export function isLive(client: { readonly state: ClientState }): boolean {
 
 /** Makes `isLive(client)` return the result of `check`. */
 export function defineLiveness(client: object, check: () => boolean): void {
-  Object.defineProperty(client, IS_LIVE, { value: check });
+  // A proxy of the client may return a bound copy of a function only if its property is configurable.
+  Object.defineProperty(client, IS_LIVE, { value: check, configurable: true });
 }

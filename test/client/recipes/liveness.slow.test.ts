@@ -356,6 +356,15 @@ describe('isLive', () => {
     expect(reasons()).toEqual([expect.stringMatching(/l1".*l2".*l3"; 2 more/)]);
   });
 
+  it('accepts a proxy that binds the functions of a client', async () => {
+    const { a } = await setUp();
+    const get = (target: Client, key: string | symbol): unknown => {
+      const value: unknown = Reflect.get(target, key);
+      return typeof value === 'function' ? value.bind(target) : value;
+    };
+    expect(isLive(new Proxy(a, { get }))).toBe(true);
+  });
+
   it('is true for a fake of a client', () => {
     expect(isLive({ state: 'connected' })).toBe(true);
   });

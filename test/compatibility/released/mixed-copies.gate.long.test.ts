@@ -141,6 +141,7 @@ describe.each(['this build' as const, ...releases])('a client of %s', (copy) => 
   it('is accepted by the functions that take a client or a lock', async () => {
     const { client } = await start();
     expect(sdk.isReady(client)).toBe(true);
+    expect(sdk.isLive(client)).toBe(true);
     await (await clusterCron(client, { name: 'tick', timezone: 'UTC' })).close();
     const lock = await client.mutex('wallet').acquire();
     await sdk.whenHeld(lock);
