@@ -3,18 +3,13 @@
  * overdue timers before it reads its sockets, so a pause can make a call to a healthy cluster time out.
  */
 import type { CallTimeout } from '../../core/error-origin.js';
-import type { Clock } from '../../lib/clock.js';
+import type { Clock, Timer } from '../../lib/clock.js';
 
 const SAMPLE_MS = 250;
 /** A shorter gap between two samples is the ordinary load of a busy process. */
 const PAUSE_MS_MIN = 1_000;
 /** The number of recent pauses that are kept, because a callback can clean up for a while before it rethrows a timeout. */
 const PAUSES_MAX = 16;
-
-interface MonitorDeps {
-  readonly clock: Clock;
-  readonly tasks: { readonly isClosed: boolean };
-}
 
 /** The times of the last sample before a pause, and of the first one after it. */
 interface Pause {
@@ -27,13 +22,15 @@ export class PauseMonitor {
   #callbacks = 0;
   /** Undefined while no timer takes samples. */
   #sampledAt: number | undefined;
+  #timer: Timer | undefined;
+  #isClosed = false;
 
   /** Call `onCallbackEnded` once for each call of this method. */
-  onCallbackStarted(deps: MonitorDeps): void {
+  onCallbackStarted(clock: Clock): void {
     this.#callbacks += 1;
-    if (this.#sampledAt !== undefined) return;
-    this.#sampledAt = deps.clock.now();
-    this.#sampleLater(deps);
+    if (this.#sampledAt !== undefined || this.#isClosed) return;
+    this.#sampledAt = clock.now();
+    this.#sampleLater(clock);
   }
 
   /** The timer stops only at its next sample, so that a series of short jobs shares it. */
@@ -55,14 +52,20 @@ export class PauseMonitor {
     });
   }
 
-  #sampleLater(deps: MonitorDeps): void {
+  /** Stops the samples, also if a hung callback outlasts `client.close`. */
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.#sampledAt = undefined;
+  }
+
+  #sampleLater(clock: Clock): void {
     const onDue = (): void => {
-      this.#sample(deps.clock.now());
-      // A hung callback can outlast `client.close`.
-      if (this.#callbacks > 0 && !deps.tasks.isClosed) this.#sampleLater(deps);
+      this.#sample(clock.now());
+      if (this.#callbacks > 0) this.#sampleLater(clock);
       else this.#sampledAt = undefined;
     };
-    deps.clock.setTimer(onDue, SAMPLE_MS, { unref: true });
+    this.#timer = clock.setTimer(onDue, SAMPLE_MS, { unref: true });
   }
 
   #sample(now: number): void {

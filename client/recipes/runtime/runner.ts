@@ -82,7 +82,7 @@ export async function runHeld<Result>(
   const started = nextSerial();
   const tracer = traceCallback(work.traced);
   const call = tracer === undefined ? callback : (): Result => tracer.run(callback);
-  deps.tasks.pauses.onCallbackStarted(deps);
+  deps.tasks.pauses.onCallbackStarted(deps.clock);
   try {
     const result = await (name === undefined ? call() : deps.tasks.ownCallbacks.run(name, lease, call));
     deps.tasks.checkReturn(work.task);

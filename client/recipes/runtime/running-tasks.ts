@@ -238,6 +238,7 @@ export class RunningTasks {
     this.#stopObserving?.();
     this.abandoned.close();
     this.restartReasons.close();
+    this.pauses.close();
   }
 
   /** Marks the work of each running task with `isRecorded` as unfinished, unless that task waits for `close`. */

@@ -1,26 +1,32 @@
 import { describe, expect, it, vi } from 'vitest';
-import type { Clock } from '../../../../client/lib/clock.js';
 import { PauseMonitor } from '../../../../client/recipes/runtime/pause-monitor.js';
-import { startWithClients } from '../../fixture.js';
+import { TestClock } from '../../../../server/index.js';
 
 describe('PauseMonitor', () => {
-  it.each(['its callbacks have ended', 'its client has closed'])(
-    'shares one timer, and stops it when %s',
-    async (end) => {
-      const { cluster, client } = await startWithClients();
-      const setTimer = vi.fn<Clock['setTimer']>(client.clock.setTimer.bind(client.clock));
-      const deps = { clock: { ...client.clock, setTimer }, tasks: { isClosed: false } };
-      const monitor = new PauseMonitor();
-      monitor.onCallbackStarted(deps);
-      monitor.onCallbackStarted(deps);
-      monitor.onCallbackEnded();
-      await cluster.advance(900);
-      expect(setTimer).toHaveBeenCalledTimes(4);
+  it('shares one timer, and stops it when its callbacks have ended', async () => {
+    const clock = new TestClock();
+    const setTimer = vi.spyOn(clock, 'setTimer');
+    const monitor = new PauseMonitor();
+    monitor.onCallbackStarted(clock);
+    monitor.onCallbackStarted(clock);
+    monitor.onCallbackEnded();
+    await clock.advance(900);
+    expect(setTimer).toHaveBeenCalledTimes(4);
 
-      if (end === 'its client has closed') deps.tasks.isClosed = true;
-      else monitor.onCallbackEnded();
-      await cluster.advance(5_000);
-      expect(setTimer).toHaveBeenCalledTimes(4);
-    },
-  );
+    monitor.onCallbackEnded();
+    await clock.advance(5_000);
+    expect(setTimer).toHaveBeenCalledTimes(4);
+  });
+
+  it('cancels its timer on close, and starts no other', () => {
+    const clock = new TestClock();
+    const cancel = vi.fn<() => void>();
+    const setTimer = vi.spyOn(clock, 'setTimer').mockReturnValue({ cancel });
+    const monitor = new PauseMonitor();
+    monitor.onCallbackStarted(clock);
+    monitor.close();
+    monitor.onCallbackStarted(clock);
+    expect(cancel).toHaveBeenCalledOnce();
+    expect(setTimer).toHaveBeenCalledOnce();
+  });
 });
