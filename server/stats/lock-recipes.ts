@@ -12,7 +12,11 @@ const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
 const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
 /** These prefixes are tried last, because `feed/` is also a likely namespace. */
 const RECIPE_KIND = /(once|feed)\//;
+/** A lock's prefix after `cron/`, which is then a namespace. */
+const AFTER_CRON = /\/(mutex|rwLock|semaphore|once)\//;
 
 export function recipeOfLock(name: ByteString): LockRecipe | undefined {
-  return (SEPARATE_KIND.exec(name) ?? NAMED_KIND.exec(name) ?? RECIPE_KIND.exec(name))?.[1] as LockRecipe | undefined;
+  const first = SEPARATE_KIND.exec(name) ?? NAMED_KIND.exec(name) ?? RECIPE_KIND.exec(name);
+  const later = first?.[1] === 'cron' ? AFTER_CRON.exec(name.slice(first.index + 1)) : null;
+  return (later ?? first)?.[1] as LockRecipe | undefined;
 }

@@ -39,6 +39,14 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     expect(await findings()).toEqual([]);
   });
 
+  it.each(['cron/', 'prod/cron/', 'cron/eu/'])('is reported in the namespace %s', async (namespace) => {
+    const { client, clock, findings } = await startTimedMember();
+    const [holder, other] = [await client('holder', namespace), await client('other', namespace)];
+    await holder.mutex('checkout').acquire();
+    await keepRequesting(clock, 70_000, () => other.locks.request('checkout', { timeout }, () => undefined));
+    expect(await findings()).toMatchObject([{ code: 'lock-blocked' }]);
+  });
+
   it('is reported for a hung semaphore and reader, to users who may read it', async () => {
     const { client, clock, enableAuth, toolsOf } = await startTimedMember();
     const [holder, other] = [await client('holder'), await client('other')];
