@@ -13,8 +13,9 @@
  *   7   lock requests with more than 16 names, requests that steal a lock, and revocations that apply the lock-delay;
  *       the reserve of sessions and lock names for owners that use little
  *   8   leases with an outage grace
+ *   9   expiring locks: a duration in a lock request, GrantExtendCommand and GrantReleaseOwnedCommand
  */
-export const FEATURE_LEVEL = 8;
+export const FEATURE_LEVEL = 9;
 
 /** The earlier releases, oldest first, with the highest feature level of each. Two releases have the version 0.1.0. */
 export const EARLIER_RELEASES: readonly {

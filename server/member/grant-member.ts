@@ -12,9 +12,11 @@ import type { Action } from '../state/auth/authorize.js';
 import { type Caller, NOBODY } from '../state/model/caller.js';
 import type {
   GrantAcquireCommand,
+  GrantExtendCommand,
   GrantForceCommand,
   GrantProclaimCommand,
   GrantReleaseCommand,
+  GrantReleaseOwnedCommand,
 } from '../state/model/command.js';
 import { type GrantEntry, isHeld } from '../state/model/grant-entry.js';
 import { GRANT_CAPACITY_MAX, NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
@@ -31,6 +33,7 @@ import {
 } from './grant-subscriptions.js';
 import { type Withdrawal, Withdrawals } from './withdrawals.js';
 import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.js';
+import { EXPIRING_PERIOD_MS } from '../node/propose/cluster-time.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type MemberDeps, Requests, unwrapResult } from './requests.js';
 
@@ -75,8 +78,14 @@ export interface QueuesReply {
   readonly header: Header;
   readonly queues: readonly QueueReply[];
   readonly more: boolean;
+  readonly time: ListingTime;
+}
+
+export interface ListingTime {
   /** The current time on the cluster's replicated clock, in milliseconds. */
   readonly timeMs: number;
+  /** `timeMs` plus the local time since that clock has advanced. It is precise only while an expiring lock is held. */
+  readonly estimatedMs: number;
 }
 
 export interface RankedReply extends QueuesReply {
@@ -91,6 +100,7 @@ export interface GrantRead {
 }
 
 export type { AwaitRequest };
+export { remainingMsOf } from '../state/model/grant-entry.js';
 
 /** The end of a subscription. See `SubscriptionEnd`. */
 export type NoticeReply = AwaitReply | 'lost' | 'dropped';
@@ -116,24 +126,35 @@ export class NodeGrantMember {
   readonly #requests: Requests;
   readonly #subscriptions: GrantSubscriptions;
   readonly #withdrawals = new Withdrawals();
+  /** The local time at which this member has applied the last advance of the replicated clock. */
+  #advancedAt: number;
 
   constructor({ node, clock, clusterId }: MemberDeps) {
     this.#node = node;
     this.#clock = clock;
     this.#requests = new Requests({ node, clock, clusterId });
     this.#subscriptions = new GrantSubscriptions(node);
+    this.#advancedAt = clock.now();
+    node.stateListeners.onApplied(['clusterTime'], () => {
+      this.#advancedAt = clock.now();
+    });
   }
 
-  get timeMs(): number {
-    return this.#node.machine.sessions.timeMs;
+  get time(): ListingTime {
+    const { timeMs } = this.#node.machine.sessions;
+    const passedMs = Math.min(Math.floor(this.#clock.now() - this.#advancedAt), EXPIRING_PERIOD_MS);
+    return { timeMs, estimatedMs: timeMs + passedMs };
   }
 
   header(): Header {
     return this.#requests.header();
   }
 
-  /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED, TOO_MANY_GRANTS or NO_SPACE. */
-  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
+  /**
+   * Requests a lock, or extends an expiring one. Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED,
+   * TOO_MANY_GRANTS or NO_SPACE.
+   */
+  acquire(command: GrantAcquireCommand | GrantExtendCommand, options?: RequestOptions): Promise<AcquireReply> {
     return this.#requests.propose(command, options, (applied) => {
       const { place, token, slots, change } = unwrapResult(applied, 'grantAcquire');
       return { header: this.#requests.header(applied.revision), place, token, slots, change };
@@ -141,7 +162,10 @@ export class NodeGrantMember {
   }
 
   /** Releases a lock or cancels a wait. Rejects with GRANT_NOT_FOUND if the named successor is not waiting. */
-  release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }> {
+  release(
+    command: GrantReleaseCommand | GrantReleaseOwnedCommand,
+    options?: RequestOptions,
+  ): Promise<{ header: Header; released: boolean }> {
     return this.#requests.propose(command, options, (applied) => {
       const { released } = unwrapResult(applied, 'grantRelease');
       return { header: this.#requests.header(applied.revision), released };
@@ -255,7 +279,7 @@ export class NodeGrantMember {
       const names = namesIn(this.#node.machine.grants, range, max + 1);
       const listed = names.slice(0, max);
       const queues = listed.map((name) => this.#queueReply(name, options));
-      return { header: this.header(), queues, more: names.length > listed.length, timeMs: this.timeMs };
+      return { header: this.header(), queues, more: names.length > listed.length, time: this.time };
     });
   }
 
@@ -272,7 +296,7 @@ export class NodeGrantMember {
       const listed = found.slice(0, max).filter(({ name }) => isVisible(name));
       const more = found.length > max;
       const queues = listed.map(({ name }) => this.#queueReply(name, options));
-      return { header: this.header(), queues, more, timeMs: this.timeMs, last: more ? listed.at(-1) : undefined };
+      return { header: this.header(), queues, more, time: this.time, last: more ? listed.at(-1) : undefined };
     });
   }
 

@@ -6,7 +6,7 @@ import { clientOfSession } from '#common/client-name.js';
 import { limitFor, type Owner, ownerLabel, type OwnerTally } from '../lib/owners.js';
 import { type ErrorCode, QuorateError } from '../lib/quorate-error.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { GRANT_NAMES_MAX } from '../state/grant/grant-limits.js';
+import { EXPIRING_LOCKS_MAX, GRANT_NAMES_MAX } from '../state/grant/grant-limits.js';
 import { ownerOfLease } from '../state/lease/lease-table.js';
 import type { Caller } from '../state/model/caller.js';
 import type { Command, Stamp } from '../state/model/command.js';
@@ -29,7 +29,7 @@ export interface StateLimit {
   tally(machine: StateMachine): OwnerTally;
 }
 
-export const STATE_LIMITS: Readonly<Record<'leases' | 'entries' | 'names' | 'sessions', StateLimit>> = {
+export const STATE_LIMITS: Readonly<Record<'leases' | 'entries' | 'names' | 'expiring' | 'sessions', StateLimit>> = {
   leases: {
     resource: 'leases',
     limit: LEASES_MAX,
@@ -51,6 +51,13 @@ export const STATE_LIMITS: Readonly<Record<'leases' | 'entries' | 'names' | 'ses
     count: ({ grants }) => grants.nameCount,
     tally: ({ grants }) => grants.owners,
   },
+  expiring: {
+    resource: 'expiring locks',
+    limit: EXPIRING_LOCKS_MAX,
+    code: 'TOO_MANY_GRANTS',
+    count: ({ grants }) => grants.expiringOwners.total.count,
+    tally: ({ grants }) => grants.expiringOwners,
+  },
   sessions: {
     resource: 'sessions',
     limit: SESSIONS_MAX,
@@ -70,13 +77,15 @@ export function assertOwnerRoom(node: RaftNode, command: Command, caller: Caller
     assertRoom(node, STATE_LIMITS.sessions, machine.userIdOf(caller) || clientOfSession(command.clientName));
   } else if (command.kind === 'grantAcquire' && machine.grants.find(command.attempt) === undefined) {
     const { grants, leases } = machine;
-    const lease = leases.get(command.lease);
+    const isExpiring = command.durationMs !== undefined;
+    const lease = isExpiring ? undefined : leases.get(command.lease);
     // This member may not have applied the lease yet.
     const owner = lease
       ? ownerOfLease(lease)
       : machine.userIdOf(caller) || machine.sessions.clientOf(stamp?.session ?? 0);
     const isHidden = owner !== machine.userIdOf(caller) && (typeof owner === 'number' || machine.auth.isEnabled);
     assertRoom(node, STATE_LIMITS.entries, owner, isHidden);
+    if (isExpiring) assertRoom(node, STATE_LIMITS.expiring, owner, isHidden);
     if (grants.nameCount >= GRANT_NAMES_MAX && command.names.some((name) => grants.queue(name) === undefined))
       assertRoom(node, STATE_LIMITS.names, owner, isHidden);
   }

@@ -86,6 +86,8 @@ add(AuthDefinition, {
 add(CoordinationDefinition, {
   acquire: 'request',
   release: 'request',
+  extend: 'request',
+  releaseOwned: 'request',
   proclaim: 'request',
   force: 'change',
   describe: 'request',

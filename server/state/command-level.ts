@@ -1,6 +1,6 @@
 /** Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged. */
 import { NAMES_PER_SMALL_ENTRY_MAX } from './grant/grant-limits.js';
-import { commandFacts } from './model/command-kinds.js';
+import { commandFacts, EXPIRING_LOCK_LEVEL } from './model/command-kinds.js';
 import type { Command, TxnOp } from './model/command.js';
 import type { NewRequest } from './model/grant-entry.js';
 import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
@@ -35,7 +35,8 @@ export function hasFallback(command: Command): boolean {
 }
 
 /** Returns the feature level of an acquire request, or of a stored holder. */
-function levelOfAcquire({ names, steals }: Pick<NewRequest, 'names' | 'steals'>): number {
+function levelOfAcquire({ names, steals, durationMs }: Pick<NewRequest, 'names' | 'steals' | 'durationMs'>): number {
+  if (durationMs !== undefined) return EXPIRING_LOCK_LEVEL;
   return steals === true || names.length > NAMES_PER_SMALL_ENTRY_MAX ? STEAL_AND_LARGE_LOCK_LEVEL : 0;
 }
 

@@ -1,24 +1,28 @@
 /** Applies the commands of locks, semaphores and elections to the grant table, and builds their results. */
 import type {
   GrantAcquireCommand,
-  GrantForceCommand,
-  GrantProclaimCommand,
-  GrantReleaseCommand,
+  GrantCommand,
+  GrantExtendCommand,
+  GrantReleaseOwnedCommand,
 } from './model/command.js';
+import { unknownKind } from './check-request.js';
 import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
-import { isHeld } from './model/grant-entry.js';
+import { type GrantEntry, isHeld } from './model/grant-entry.js';
 import type { CommandResult, Effects } from './model/result.js';
-import { type GrantChanges, NO_GRANT_CHANGES } from './grant/grant-table.js';
-import { limitAtLevel } from '../lib/owners.js';
+import { checkOwned } from './grant/check-acquire.js';
+import { type GrantChanges, type GrantTable, NO_GRANT_CHANGES } from './grant/grant-table.js';
+import { limitAtLevel, type Owner } from '../lib/owners.js';
 import { GRANT_NAMES_MAX } from './grant/grant-limits.js';
 
-type GrantCommand = GrantAcquireCommand | GrantReleaseCommand | GrantForceCommand | GrantProclaimCommand;
-
-export function applyGrant(store: Store, command: GrantCommand, timeMs: number): Effects | Refusal {
+/** `account` is the user or client that has sent the command. */
+export function applyGrant(store: Store, command: GrantCommand, timeMs: number, account: Owner): Effects | Refusal {
   switch (command.kind) {
     case 'grantAcquire':
-      return acquire(store, command, timeMs);
+      return acquire(store, command, timeMs, account);
+    case 'grantExtend':
+    case 'grantReleaseOwned':
+      return checkOwned(command) ?? changeOwned(store.grants, command, timeMs);
     case 'grantRelease': {
       const lost = command.isLost && store.grants.find(command.attempt);
       const changes = store.grants.release(command.attempt, command.to, timeMs);
@@ -31,6 +35,8 @@ export function applyGrant(store: Store, command: GrantCommand, timeMs: number):
       const changes = store.grants.proclaim(command.attempt, command.token, command.value, timeMs);
       return effectsOf({ kind: 'grantProclaim' }, changes);
     }
+    default:
+      return unknownKind(command);
   }
 }
 
@@ -39,10 +45,34 @@ function effectsOf(result: CommandResult, changes: GrantChanges | Refusal): Effe
   return { result, events: [], writes: changes.writes, grantNames: changes.names, lostGrants: changes.lost };
 }
 
-function acquire({ grants, leases, level }: Store, request: GrantAcquireCommand, timeMs: number): Effects | Refusal {
-  if (leases.get(request.lease) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${request.lease}`);
-  const acquired = grants.acquire(request, timeMs, limitAtLevel(GRANT_NAMES_MAX, level));
-  if ('ok' in acquired) return acquired;
-  const { place, token, slots } = acquired.entry ?? { place: 0, token: 0, slots: [] };
-  return effectsOf({ kind: request.kind, place, token, slots, change: grants.clock.changes }, acquired.changes);
+function acquire(store: Store, request: GrantAcquireCommand, timeMs: number, account: Owner): Effects | Refusal {
+  const { grants, leases, level } = store;
+  if (needsLease(grants, request) && leases.get(request.lease) === undefined)
+    return refuse('LEASE_NOT_FOUND', `lease ${request.lease}`);
+  const acquired = grants.acquire(request, timeMs, limitAtLevel(GRANT_NAMES_MAX, level), account);
+  return 'ok' in acquired ? acquired : effectsOf(acquireResult(grants, acquired.entry), acquired.changes);
+}
+
+/** An expiring lock needs no lease for a try-lock, nor for the retry of a request that has been granted. */
+function needsLease(grants: GrantTable, { durationMs, lease, attempt }: GrantAcquireCommand): boolean {
+  return durationMs === undefined || (lease !== 0n && grants.find(attempt) === undefined);
+}
+
+function changeOwned(
+  grants: GrantTable,
+  command: GrantExtendCommand | GrantReleaseOwnedCommand,
+  timeMs: number,
+): Effects | Refusal {
+  const holder = grants.findOwned(command);
+  if (command.kind === 'grantExtend') {
+    const changes = holder === undefined ? NO_GRANT_CHANGES : grants.extend(holder, command.durationMs, timeMs);
+    return effectsOf(acquireResult(grants, holder), changes);
+  }
+  const changes = holder === undefined ? NO_GRANT_CHANGES : grants.releaseAll([holder.attempt], timeMs);
+  return effectsOf({ kind: 'grantRelease', released: holder !== undefined }, changes);
+}
+
+function acquireResult(grants: GrantTable, entry: GrantEntry | undefined): CommandResult {
+  const { place, token, slots } = entry ?? { place: 0, token: 0, slots: [] };
+  return { kind: 'grantAcquire', place, token, slots, change: grants.clock.changes };
 }

@@ -10,7 +10,7 @@ import { AlarmTable, type AlarmView } from './alarms.js';
 import { type Action, authorize } from './auth/authorize.js';
 import { AuthTable, type AuthView } from './auth/auth-table.js';
 import { type Caller, MEMBER, NOBODY } from './model/caller.js';
-import { checkCompact, checkDeleteRange, checkPut, checkRange, checkTxn, unknownKind } from './check-request.js';
+import { checkCompact, checkDeleteRange, checkPut, checkRange, checkTxn } from './check-request.js';
 import { isSessionWrite } from './model/command-kinds.js';
 import type {
   ChangeAlarmCommand,
@@ -286,18 +286,16 @@ export class StateMachine {
         return this.#applySessionOpen(command, caller);
       case 'clusterTime':
         return this.#applyClusterTime(command, entryTerm);
-      case 'grantAcquire':
-      case 'grantRelease':
-      case 'grantForce':
-      case 'grantProclaim':
-        return this.#fromEffects(applyGrant(this.#store, command, this.#sessions.timeMs));
       case 'void':
         return this.#refused(refuse('UNKNOWN_COMMAND', 'a void write of no session'));
       case 'raiseLevel':
         this.#store.level = Math.max(this.#store.level, command.level);
         return this.#applied({ kind: 'raiseLevel' }, { events: [], writes: [] });
       default:
-        return this.#refused(unknownKind(command));
+        // `applyGrant` also refuses a command of an unknown kind.
+        return this.#fromEffects(
+          applyGrant(this.#store, command, this.#sessions.timeMs, this.userIdOf(caller) || client),
+        );
     }
   }
 
@@ -537,7 +535,8 @@ export class StateMachine {
     }
     if (command.kind === 'void') return this.#applied({ kind: 'void' }, { events: [], writes: [] });
     const refusal = this.authorize(caller, command);
-    const client = command.kind === 'leaseGrant' ? this.#sessions.clientOf(session) : '';
+    const isCounted = command.kind === 'leaseGrant' || 'durationMs' in command;
+    const client = isCounted ? this.#sessions.clientOf(session) : '';
     return refusal ? this.#refused(refusal) : this.#apply(command, 0, entryIndex, caller, client);
   }
 

@@ -5,6 +5,7 @@ import { AlarmTable } from './alarms.js';
 import type { AuthRecord } from './model/auth-records.js';
 import { AuthTable } from './auth/auth-table.js';
 import type { Alarm } from './model/command.js';
+import { isAttached } from './model/grant-entry.js';
 import type { GrantRecord } from './grant/grant-table.js';
 import { isVisibleAt, type RevisionRecord } from './mvcc/revision.js';
 import { tombstone } from './mvcc/revision-writer.js';
@@ -52,8 +53,8 @@ export class StateRebuild {
   addGrants(records: readonly GrantRecord[]): void {
     const { grants, leases } = this.#store;
     for (const record of records) {
-      const isAlive = record.kind === 'putGrant' && record.entry.barsUntilMs === 0;
-      assert(!isAlive || leases.get(record.entry.lease) !== undefined, 'grant is attached to an unknown lease');
+      const hasLease = record.kind === 'putGrant' && isAttached(record.entry);
+      assert(!hasLease || leases.get(record.entry.lease) !== undefined, 'grant is attached to an unknown lease');
       grants.restore(record);
     }
   }

@@ -1,8 +1,7 @@
 /** Encodes and decodes the commands in log entries. An unknown or malformed command stops the node. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import * as wire from '@quorate/proto/quorate/internal/command.js';
-import { InvariantError, assertNever } from '#common/assert.js';
-import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
+import { InvariantError } from '#common/assert.js';
 import { safeInteger } from '../../lib/integers.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
@@ -23,7 +22,7 @@ import type {
 } from '../../state/model/command.js';
 import { reserveUseOf } from '../../state/reserve.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
-import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
+import { grantCommandFromWire, grantCommandToWire } from './grant-command-codec.js';
 import { outageGraceOf } from '../../lib/outage-grace.js';
 
 export type { Origin, ProposalId };
@@ -149,21 +148,6 @@ function toWire(command: Command): WireCommand {
       return { $case: 'clusterTime', value: { term: BigInt(command.term), ms: BigInt(command.ms) } };
     case 'void':
       return { $case: 'void', value: {} };
-    case 'grantAcquire':
-      return {
-        $case: 'grantAcquire',
-        value: { wish: acquireRequestToWire(command), mayWait: command.mayWait, steals: command.steals === true },
-      };
-    case 'grantRelease': {
-      const { attempt, to, isLost, isCanceled } = command;
-      return { $case: 'grantRelease', value: { attempt, to, isLost, isCanceled } };
-    }
-    case 'grantForce':
-      return { $case: 'grantForce', value: { name: bytesFrom(command.name), token: BigInt(command.token) } };
-    case 'grantProclaim': {
-      const { attempt, token, value } = command;
-      return { $case: 'grantProclaim', value: { attempt, token: BigInt(token), value: bytesFrom(value) } };
-    }
     case 'raiseLevel':
       return { $case: 'raiseLevel', value: { level: command.level } };
     case 'changeMember': {
@@ -176,7 +160,7 @@ function toWire(command: Command): WireCommand {
     case 'changeAlarm':
       return { $case: 'changeAlarm', value: { alarm: alarmToWire(command.alarm), raise: command.change === 'raise' } };
     default:
-      return assertNever(command);
+      return grantCommandToWire(command);
   }
 }
 
@@ -217,18 +201,6 @@ function fromWire(command: WireCommand): Command {
       return { kind: 'clusterTime', term: safeInteger(command.value.term), ms: safeInteger(command.value.ms) };
     case 'void':
       return { kind: 'void' };
-    case 'grantAcquire':
-      return acquireFromWire(command.value);
-    case 'grantRelease':
-      return grantReleaseFromWire(command.value);
-    case 'grantForce': {
-      const { name, token } = command.value;
-      return { kind: 'grantForce', name: byteStringFrom(name), token: safeInteger(token) };
-    }
-    case 'grantProclaim': {
-      const { attempt, token, value } = command.value;
-      return { kind: 'grantProclaim', attempt, token: safeInteger(token), value: byteStringFrom(value) };
-    }
     case 'raiseLevel':
       return { kind: 'raiseLevel', level: command.value.level };
     case 'changeMember': {
@@ -244,7 +216,7 @@ function fromWire(command: WireCommand): Command {
       return { kind: 'changeAlarm', change: raise ? 'raise' : 'clear', alarm: alarmFromWire(alarm) };
     }
     default:
-      return assertNever(command);
+      return grantCommandFromWire(command);
   }
 }
 
@@ -278,12 +250,6 @@ function expiredFromWire(lease: wire.LeaseGranted): ExpiredLease {
   return { ...grantedFromWire(lease), ...(silentMs !== undefined && { silentMs }) };
 }
 
-function acquireFromWire({ wish, mayWait, steals }: wire.GrantAcquireCommand): Command {
-  // Object spread would copy all fields of the request.
-  const command = Object.assign(acquireRequestFromWire(wish), { kind: 'grantAcquire', mayWait } as const);
-  return steals ? { ...command, steals } : command;
-}
-
 function revokeToWire({ id, isForced, isLost, wasBlocked }: LeaseRevokeCommand): wire.LeaseRevokeCommand {
   return { id, isForced: isForced === true, isLost, wasBlocked };
 }
@@ -296,8 +262,4 @@ function revokeFromWire({ id, isForced, isLost, wasBlocked }: wire.LeaseRevokeCo
     ...(isLost && { isLost }),
     ...(wasBlocked && { wasBlocked }),
   };
-}
-
-function grantReleaseFromWire({ attempt, to, isLost, isCanceled }: wire.GrantReleaseCommand): Command {
-  return { kind: 'grantRelease', attempt, to, ...(isLost && { isLost }), ...(isCanceled && { isCanceled }) };
 }

@@ -21,6 +21,9 @@ export interface ClusterTimeDeps {
   readonly encode: (command: Command) => Uint8Array;
 }
 
+/** The period while an expiring lock is held. A failover loses the time since the last command, which delays its end. */
+export const EXPIRING_PERIOD_MS = 1_000;
+
 interface LeaderTerm {
   readonly term: Term;
   /** The local monotonic time up to which this leader has added elapsed time to the cluster's replicated clock. */
@@ -51,7 +54,7 @@ export class ClusterTime {
     const isTimeNeeded = sessions.size > 0 || grants.size > 0 || auth.isEnabled;
     if (!isTimeNeeded) leaderTerm.advancedTo = now;
     if (!isTimeNeeded || applied.index < leaderTerm.index) return;
-    if (this.isDue(now)) this.#advance(leaderTerm, sessions.timeMs, now - leaderTerm.advancedTo, now);
+    if (this.isDue(now)) this.#advance(leaderTerm, now);
   }
 
   /** Whether this member leads and must advance cluster time by the monotonic time `at`. */
@@ -62,15 +65,20 @@ export class ClusterTime {
     const passed = at - this.#leaderTerm.advancedTo;
     const hasClosed = sessions.closedCount > 0 && machine.level >= FREED_ON_CLOSE_LEVEL;
     const isWanted = hasClosed || sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));
-    return passed >= CLUSTER_TIME_PERIOD_MS || isWanted;
+    return passed >= (grants.hasExpiringHolders ? EXPIRING_PERIOD_MS : CLUSTER_TIME_PERIOD_MS) || isWanted;
   }
 
-  #advance(leaderTerm: LeaderTerm, timeMs: number, passed: number, now: number): void {
-    const { raft, encode } = this.#deps;
-    const ms = timeMs + Math.min(Math.floor(passed), CLUSTER_TIME_PERIOD_MS);
+  #advance(leaderTerm: LeaderTerm, now: number): void {
+    const { raft, encode, state } = this.#deps;
+    const { sessions, grants } = state().machine;
+    const passed = now - leaderTerm.advancedTo;
+    const ms = sessions.timeMs + Math.min(Math.floor(passed), CLUSTER_TIME_PERIOD_MS);
     const proposed = raft.proposeOwn(encode({ kind: 'clusterTime', term: leaderTerm.term, ms }));
     if (!proposed.ok) return;
-    leaderTerm.advancedTo = now;
+    // Expiring locks can cause a command per tick, so the dropped fractions of a millisecond would add up. A duration
+    // allows for a fraction that is added later, and a lock-delay does not.
+    const keepsFraction = grants.hasExpiringHolders && !grants.isStartingLockDelay;
+    leaderTerm.advancedTo = keepsFraction ? now - (passed % 1) : now;
     leaderTerm.index = proposed.id.index;
   }
 }

@@ -19,12 +19,14 @@ import { acquireToWire, bytesOfQueues, encodeDescribe, encodeObserve } from './g
 import {
   acquireFrom,
   changeFrom,
+  extendFrom,
   forceFrom,
   nameFrom,
   orderFrom,
   pageFrom,
   proclaimFrom,
   releaseFrom,
+  releaseOwnedFrom,
 } from './grant-request.js';
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
@@ -82,8 +84,20 @@ export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, lim
     return { header: headerToWire(header) };
   });
 
+  serveOwned(calls, grants);
   serveDescribe(calls, grants);
   serveObserve(deps);
+}
+
+function serveOwned(calls: UnaryCalls, grants: GrantMember): void {
+  const { extend, releaseOwned } = CoordinationDefinition.methods;
+  calls.serve(CoordinationDefinition, extend, async (request, { options }) =>
+    acquireToWire(await grants.acquire(extendFrom(request), options)),
+  );
+  calls.serve(CoordinationDefinition, releaseOwned, async (request, { options }) => {
+    const { header, released } = await grants.release(releaseOwnedFrom(request), options);
+    return { header: headerToWire(header), released };
+  });
 }
 
 function serveDescribe(calls: UnaryCalls, grants: GrantMember): void {
@@ -157,7 +171,7 @@ async function observe(
   for (;;) {
     const queue = await grants.next(name, last, options);
     last = queue.change;
-    await writer.send(encodeObserve(grants.header(), queue, grants.timeMs));
+    await writer.send(encodeObserve(grants.header(), queue, grants.time));
   }
 }
 

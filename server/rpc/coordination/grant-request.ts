@@ -2,10 +2,12 @@
 import {
   type GrantAcquireRequest,
   type GrantAwaitRequest,
+  type GrantExtendRequest,
   type GrantForceRequest,
   GrantMode as WireMode,
   type GrantOrder as WireOrder,
   type GrantProclaimRequest,
+  type GrantReleaseOwnedRequest,
   type GrantReleaseRequest,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { GRANT_READ_KEYS_MAX } from '#common/grant-values.js';
@@ -15,21 +17,26 @@ import type { AwaitRequest } from '../../member/grant-member.js';
 import type { GrantOrder, RankedName } from '../../member/grant-ranking.js';
 import type {
   GrantAcquireCommand,
+  GrantExtendCommand,
   GrantForceCommand,
   GrantProclaimCommand,
   GrantReleaseCommand,
+  GrantReleaseOwnedCommand,
 } from '../../state/model/command.js';
-import { checkAttemptId, checkGrantName, checkAcquire } from '../../state/grant/check-acquire.js';
+import { checkAttemptId, checkGrantName, checkAcquire, checkOwned } from '../../state/grant/check-acquire.js';
 import { throwIfRefused } from '../call/errors.js';
 import type { GrantMode } from '../../state/model/grant-entry.js';
 
 const modes: readonly (GrantMode | undefined)[] = ['exclusive', 'shared'];
 
 export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
-  const { attempt, owner, lease, capacity, priority, lockDelayMs } = request;
+  const { attempt, owner, lease, capacity, priority, lockDelayMs, durationMs } = request;
   const steals = request.mode === WireMode.STEAL;
-  const mode = steals ? 'exclusive' : modes[request.mode];
+  const expires = request.mode === WireMode.EXPIRING;
+  const mode = steals || expires ? 'exclusive' : modes[request.mode];
   if (mode === undefined) throw new QuorateError('INVALID_GRANT', `mode ${request.mode}`);
+  if (durationMs !== undefined && !expires)
+    throw new QuorateError('INVALID_GRANT', `a duration of ${durationMs} ms needs GRANT_MODE_EXPIRING`);
   const command: GrantAcquireCommand = {
     kind: 'grantAcquire',
     attempt,
@@ -46,6 +53,7 @@ export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
     value: byteStringFrom(request.value),
     mayWait: !request.noWait,
     ...(steals && { steals }),
+    ...(expires && { durationMs: durationMs ?? 0 }),
   };
   throwIfRefused(checkAcquire(command));
   return command;
@@ -59,6 +67,18 @@ export function releaseFrom({ attempt, to, lost, canceled }: GrantReleaseRequest
     ...(lost && { isLost: true }),
     ...(canceled && { isCanceled: true }),
   };
+}
+
+export function extendFrom({ name, owner, durationMs }: GrantExtendRequest): GrantExtendCommand {
+  const command = { kind: 'grantExtend', name: byteStringFrom(name), owner, durationMs } as const;
+  throwIfRefused(checkOwned(command));
+  return command;
+}
+
+export function releaseOwnedFrom({ name, owner }: GrantReleaseOwnedRequest): GrantReleaseOwnedCommand {
+  const command = { kind: 'grantReleaseOwned', name: byteStringFrom(name), owner } as const;
+  throwIfRefused(checkOwned(command));
+  return command;
 }
 
 export function proclaimFrom({ attempt, token, value }: GrantProclaimRequest): GrantProclaimCommand {

@@ -11,13 +11,15 @@ import {
   GrantWait,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { bytesFrom } from '../../lib/bytes.js';
-import type {
-  AcquireReply,
-  AwaitReply,
-  QueuesReply,
-  GrantReply,
-  QueueReply,
-  RankedReply,
+import {
+  type AcquireReply,
+  type AwaitReply,
+  type GrantReply,
+  type ListingTime,
+  type QueueReply,
+  type QueuesReply,
+  type RankedReply,
+  remainingMsOf,
 } from '../../member/grant-member.js';
 import type { Header } from '../../member/member.js';
 import type { RankedName } from '../../member/grant-ranking.js';
@@ -55,21 +57,21 @@ export function bytesOfQueues(queues: readonly QueueReply[]): number {
 }
 
 /** Encodes the entries one by one, because their messages would take more heap than the locks themselves. */
-export function encodeDescribe({ header, queues, more, timeMs, last }: QueuesReply & Partial<RankedReply>): Buffer {
+export function encodeDescribe({ header, queues, more, time, last }: QueuesReply & Partial<RankedReply>): Buffer {
   return encodeWith((to) => {
     const none = GrantDescribeResponse.create();
     GrantDescribeResponse.encode({ ...none, header: headerToWire(header) }, to);
-    for (const queue of queues) writeQueue(to, queue, timeMs);
+    for (const queue of queues) writeQueue(to, queue, time);
     GrantDescribeResponse.encode({ ...none, more }, to);
     const moreWaits = writeWaits(to, queues);
     GrantDescribeResponse.encode({ ...none, moreWaits, next: pageToWire(last) }, to);
   });
 }
 
-export function encodeObserve(header: Header, queue: QueueReply, timeMs: number): Buffer {
+export function encodeObserve(header: Header, queue: QueueReply, time: ListingTime): Buffer {
   return encodeWith((to) => {
     GrantObserveResponse.encode({ header: headerToWire(header), queue: undefined }, to);
-    writeQueue(to, queue, timeMs);
+    writeQueue(to, queue, time);
   });
 }
 
@@ -102,16 +104,16 @@ function writeWaits(to: BinaryWriter, queues: readonly QueueReply[]): boolean {
 }
 
 /** Writes a lock as field 2, which is its number in the responses of both Describe and Observe. */
-function writeQueue(to: BinaryWriter, queue: QueueReply, timeMs: number): void {
+function writeQueue(to: BinaryWriter, queue: QueueReply, time: ListingTime): void {
   const { name, change, waitingCount, grantedCount } = queue;
   const head = { name: bytesFrom(name), change: BigInt(change), granted: [], waiting: [], waitingCount, grantedCount };
   WireQueue.encode(head, to.uint32(tags.queue).fork());
   for (const list of ['granted', 'waiting'] as const)
-    for (const entry of queue[list]) WireEntry.encode(entryToWire(entry, timeMs), to.uint32(tags[list]).fork()).join();
+    for (const entry of queue[list]) WireEntry.encode(entryToWire(entry, time), to.uint32(tags[list]).fork()).join();
   to.join();
 }
 
-function entryToWire(entry: GrantEntry, timeMs: number): WireEntry {
+function entryToWire(entry: GrantEntry, { timeMs, estimatedMs }: ListingTime): WireEntry {
   const { attempt, owner, lease, weight, capacity, priority } = entry;
   return {
     attempt,
@@ -130,5 +132,6 @@ function entryToWire(entry: GrantEntry, timeMs: number): WireEntry {
     slots: [...entry.slots],
     ageMs: BigInt(Math.max(0, timeMs - (entry.token > 0 ? entry.grantedMs : entry.cameMs))),
     isBar: entry.barsUntilMs > 0,
+    remainingMs: remainingMsOf(entry, estimatedMs),
   };
 }

@@ -20,6 +20,8 @@ const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
   grantAcquire: 'grant_acquire',
   grantRelease: 'grant_release',
   grantProclaim: 'grant_proclaim',
+  grantExtend: 'grant_extend',
+  grantReleaseOwned: 'grant_release_owned',
   grantAwait: 'grant_await',
 };
 

@@ -19,7 +19,15 @@ import { NOBODY } from '../../state/model/caller.js';
 import type { GrantAcquireCommand, Stamp } from '../../state/model/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
 import { acquireToWire, awaitToWire } from '../coordination/grant-response.js';
-import { acquireFrom, placeFrom, proclaimFrom, readKeysFrom, releaseFrom } from '../coordination/grant-request.js';
+import {
+  acquireFrom,
+  extendFrom,
+  releaseOwnedFrom,
+  placeFrom,
+  proclaimFrom,
+  readKeysFrom,
+  releaseFrom,
+} from '../coordination/grant-request.js';
 import { headerToWire } from '../kv/kv-response.js';
 import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
@@ -239,6 +247,10 @@ export class SessionRequests {
         if ((operation.value.ifSurplus || operation.value.timedOut) && this.#deps.grants.keeps(operation.value))
           return NO_RELEASE;
         return releaseFrom(operation.value);
+      case 'grantExtend':
+        return extendFrom(operation.value);
+      case 'grantReleaseOwned':
+        return releaseOwnedFrom(operation.value);
       case 'grantProclaim':
         return proclaimFrom(operation.value);
       case 'void':

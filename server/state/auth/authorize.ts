@@ -35,7 +35,7 @@ export type Action =
 export interface AuthState {
   readonly auth: AuthTable;
   readonly leases: Pick<LeaseTable, 'everyKey'>;
-  readonly grants: Pick<GrantTable, 'find' | 'namesOnLease' | 'queue'>;
+  readonly grants: Pick<GrantTable, 'find' | 'findOwned' | 'namesOnLease' | 'queue'>;
 }
 
 /** Returns undefined if `caller` may perform `action`, otherwise the error. */
@@ -85,6 +85,9 @@ class PermissionCheck {
       case 'grantRelease':
       case 'grantProclaim':
         return this.#ownsAttempt(action.attempt);
+      case 'grantExtend':
+      case 'grantReleaseOwned':
+        return this.#ownsNames(this.#state.grants.findOwned(action)?.names ?? [action.name]);
       case 'awaitGrant':
         return this.#ownsNames([action.name]) && this.#ownsAttempt(action.attempt);
       case 'readGrants':

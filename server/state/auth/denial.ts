@@ -90,6 +90,9 @@ class IndirectNeeds {
         return `read the locks among ${formatRange(op)}`;
       case 'grantAcquire':
         return this.#ofLease(op.lease) ?? 'write the other locks of the holder, which a steal would also end';
+      case 'grantExtend':
+      case 'grantReleaseOwned':
+        return this.#ofLocks(this.#state.grants.findOwned(op)?.names ?? [], 0n, 'the lock request');
       case 'release':
       case 'grantRelease':
       case 'grantProclaim':
@@ -139,6 +142,8 @@ function needsOf(action: Action | TxnOp): readonly Need[] {
     case 'grantAcquire':
       return action.names.flatMap((name) => writing(lockKeysOf(name), false));
     case 'awaitGrant':
+    case 'grantExtend':
+    case 'grantReleaseOwned':
       return writing(lockKeysOf(action.name), false);
     case 'readGrants':
       return [{ right: 'read', range: isSingleKey(action) ? lockKeysOf(action.key) : action }];

@@ -70,7 +70,8 @@ export function operationsOf(action: Action | TxnOp): readonly (Action | TxnOp)[
 function leaseUseOf(op: Action | TxnOp): LeaseUse | undefined {
   if (isPlainOp(op) && 'lease' in op && op.lease !== 0n)
     return { kind: op.kind, id: op.lease, attached: [lookUpOpKind(op).range(op)] };
-  if (op.kind === 'grantAcquire') return { kind: op.kind, id: op.lease, attached: op.names.map(lockKeysOf) };
+  if (op.kind === 'grantAcquire' && op.lease !== 0n)
+    return { kind: op.kind, id: op.lease, attached: op.names.map(lockKeysOf) };
   return op.kind === 'leaseRevoke' ? { kind: op.kind, id: op.id, attached: [] } : undefined;
 }
 

@@ -1,6 +1,8 @@
 /** Stateless validation of lock acquire requests. A member runs it before proposing, and apply runs it again. */
+import { DURATION_MS_MAX } from '#common/lock-duration.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
+import type { GrantExtendCommand, GrantReleaseOwnedCommand } from '../model/command.js';
 import type { AcquireRequest, NewRequest } from '../model/grant-entry.js';
 import {
   ATTEMPT_LENGTH_MAX,
@@ -15,7 +17,32 @@ import {
 } from './grant-limits.js';
 
 export function checkAcquire(request: NewRequest): Refusal | undefined {
-  return checkNames(request) ?? checkTexts(request) ?? checkNumbers(request) ?? checkSteal(request);
+  return (
+    checkNames(request) ?? checkTexts(request) ?? checkNumbers(request) ?? checkSteal(request) ?? checkExpiring(request)
+  );
+}
+
+/** Validates an extension or a release by owner. */
+export function checkOwned(command: GrantExtendCommand | GrantReleaseOwnedCommand): Refusal | undefined {
+  if (command.name === '') return invalid('an empty name');
+  const refusal = checkGrantName(command.name) ?? checkOwner(command.owner);
+  return refusal ?? (command.kind === 'grantExtend' ? checkDuration(command.durationMs) : undefined);
+}
+
+function checkExpiring({ durationMs, owner, mode, tokens, steals, lease, mayWait }: NewRequest): Refusal | undefined {
+  if (durationMs === undefined) return undefined;
+  if (mode !== 'exclusive' || steals === true) return invalid('an expiring lock must be exclusive, and cannot steal');
+  if (tokens > 1) return invalid(`an expiring lock with ${tokens} tokens, at most 1`);
+  if (mayWait && lease === 0n) return invalid('a request for an expiring lock needs a lease to wait');
+  return checkOwner(owner) ?? checkDuration(durationMs);
+}
+
+function checkOwner(owner: string): Refusal | undefined {
+  return owner === '' ? invalid('an expiring lock needs an owner') : tooLong('an owner', owner, OWNER_LENGTH_MAX);
+}
+
+function checkDuration(durationMs: number): Refusal | undefined {
+  return outOf('a duration in ms', durationMs, 1, DURATION_MS_MAX);
 }
 
 function checkSteal({ steals, names, mode, mayWait, priority }: NewRequest): Refusal | undefined {

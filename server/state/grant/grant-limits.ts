@@ -25,3 +25,10 @@ export const TOKENS_PER_GRANT_MAX = 256;
 export const GRANT_PRIORITY_MAX = 1_000_000;
 /** Maximum time for which a lock stays blocked after its holder loses it: one hour on the replicated clock. */
 export const LOCK_DELAY_MS_MAX = 3_600_000;
+/**
+ * Maximum number of holders plus waiters of expiring locks, each counted once per lock name. No lease removes these
+ * holders, so they may take only half of the lock names.
+ */
+export const EXPIRING_LOCKS_MAX = GRANT_NAMES_MAX / 2;
+/** One command stops to end expired locks when it has freed this many lock names. The next command continues. */
+export const EXPIRE_NAMES_TARGET = 1_000;

@@ -1,10 +1,11 @@
 /**
  * The holders and waiters ("entries") of all locks, semaphores and elections. A command that frees a lock (release, end
- * of a lease, forced release, end of a lock-delay) also grants it to the next waiters. So waiters need no retry, and
+ * of a lease, duration or lock-delay, forced release) also grants it to the next waiters. So waiters need no retry, and
  * none is granted on a lease that has ended. Only apply may modify the table.
  *
  * Invariants: an entry is in the queue of each lock that it requested. Until it is lost, it is attached to a lease that
- * exists. After each command, every remaining waiter is blocked by a holder or by a waiter ahead of it.
+ * exists, except that the holder of an expiring lock has none. After each command, every remaining waiter is blocked by
+ * a holder or by a waiter ahead of it.
  */
 import { assert } from '#common/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
@@ -12,7 +13,9 @@ import { Heap } from '../../lib/heap.js';
 import { grantBytes } from '../heap-bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { GrantClock, StateWrite } from '../model/result.js';
+import type { OwnedLock } from '../model/command.js';
 import { checkAcquire } from './check-acquire.js';
+import { ExpiringLocks } from './expiring-locks.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
 import {
   DELAY_NOT_STARTED,
@@ -20,22 +23,27 @@ import {
   compareWaiters,
   type GrantEntry,
   type AcquireRequest,
+  type ExpiringEntry,
+  isExpiring,
   isHeld,
   newEntry,
   type NewRequest,
+  withDuration,
 } from '../model/grant-entry.js';
 import {
   ENTRIES_PER_LEASE_MAX,
   ENTRIES_PER_NAME_MAX,
+  EXPIRE_NAMES_TARGET,
+  EXPIRING_LOCKS_MAX,
   GRANT_METADATA_BYTES_MAX,
   GRANT_NAMES_MAX,
   NAMES_PER_SMALL_ENTRY_MAX,
 } from './grant-limits.js';
 import { GrantQueue } from './grant-queue.js';
-import { type Owner, OwnerTally } from '../../lib/owners.js';
+import { type Owner, OwnerTally, withReserve } from '../../lib/owners.js';
 
 /** The reason why a holder or waiter is removed. */
-export type GrantEnd = 'released' | 'leaseRevoked' | 'leaseExpired' | 'forced' | 'lockDelayOver';
+export type GrantEnd = 'released' | 'leaseRevoked' | 'leaseExpired' | 'forced' | 'durationOver' | 'lockDelayOver';
 
 /** The effects of one command on the holders and waiters of all locks. */
 export interface GrantChanges {
@@ -59,15 +67,19 @@ export type GrantView = Pick<
   | 'size'
   | 'nameCount'
   | 'needsClusterTime'
+  | 'hasExpiringHolders'
+  | 'isStartingLockDelay'
   | 'queue'
   | 'names'
   | 'find'
+  | 'findOwned'
   | 'entries'
   | 'isCurrent'
   | 'onLease'
   | 'namesOnLease'
   | 'hasLockDelay'
   | 'owners'
+  | 'expiringOwners'
 >;
 
 export class GrantTable {
@@ -82,12 +94,13 @@ export class GrantTable {
    * arrival number of their acquire request.
    */
   readonly #delayed = new Map<number, GrantEntry>();
+  readonly #expiring = new ExpiringLocks();
   #clock: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
   /** The names of the locks that the command being applied has changed so far. */
   readonly #dirty = new Set<ByteString>();
   readonly #changed = new Map<number, GrantEntry | undefined>();
   #heapBytes = 0;
-  /** The holders and waiters by the owner of their lease. Each counts once per lock name. */
+  /** The holders and waiters by the owner of their lease, or by their account. Each counts once per lock name. */
   readonly owners = new OwnerTally();
   readonly #ownerOf: (lease: bigint) => Owner;
 
@@ -109,11 +122,25 @@ export class GrantTable {
   get nameCount(): number {
     return this.#queues.size;
   }
+  /** The part of `owners` that expiring locks take. */
+  get expiringOwners(): OwnerTally {
+    return this.#expiring.owners;
+  }
+  get hasExpiringHolders(): boolean {
+    return this.#expiring.hasHolders;
+  }
+  /** Whether the next advance of the replicated clock sets the end of a lock-delay. */
+  get isStartingLockDelay(): boolean {
+    for (const { barsUntilMs } of this.#delayed.values()) if (barsUntilMs === DELAY_STARTING) return true;
+    return false;
+  }
+
   /**
-   * Whether advancing the replicated clock to `timeMs` would start or end a lock-delay: the period for which a lock
-   * stays blocked after its holder lost it without releasing it.
+   * Whether advancing the replicated clock to `timeMs` would start or end a duration or a lock-delay: the period for
+   * which a lock stays blocked after its holder lost it without releasing it.
    */
   needsClusterTime(timeMs: number): boolean {
+    if (this.#expiring.needsClusterTime(timeMs)) return true;
     for (const { barsUntilMs } of this.#delayed.values()) {
       if (barsUntilMs >= DELAY_STARTING || barsUntilMs <= timeMs) return true;
     }
@@ -143,6 +170,12 @@ export class GrantTable {
     return this.#attempts.get(attempt);
   }
 
+  /** Returns the holder of an expiring lock, if it has this owner ID. */
+  findOwned({ name, owner }: OwnedLock): ExpiringEntry | undefined {
+    const holder = this.#queues.get(name)?.firstHolder;
+    return holder !== undefined && isExpiring(holder) && isHeld(holder) && holder.owner === owner ? holder : undefined;
+  }
+
   /** Whether `token` is the fencing token of a current holder of `name`. */
   isCurrent(name: ByteString, token: number): boolean {
     return this.#queues.get(name)?.held(token) !== undefined;
@@ -167,7 +200,7 @@ export class GrantTable {
    * with a known request ID (`attempt`) returns the existing holder or waiter. If the request would have to wait and
    * `mayWait` is false, nothing changes and the result's `entry` is undefined.
    */
-  acquire(request: NewRequest, timeMs: number, namesMax = GRANT_NAMES_MAX): Acquired {
+  acquire(request: NewRequest, timeMs: number, namesMax = GRANT_NAMES_MAX, account: Owner = ''): Acquired {
     const { mayWait, steals } = request;
     const malformed = checkAcquire(request);
     if (malformed !== undefined) return malformed;
@@ -177,7 +210,7 @@ export class GrantTable {
     const refusal = this.#checkLimits(request, namesMax);
     if (refusal !== undefined) return refusal;
     const place = this.#clock.lastPlace + 1;
-    const entry = newEntry(request, place, timeMs);
+    const entry = newEntry(request, place, timeMs, account);
     if (!mayWait && !this.#hasRoom(entry)) return { entry: undefined, changes: NO_GRANT_CHANGES };
     this.#clock = { ...this.#clock, lastPlace: place };
     this.#insert(entry);
@@ -209,6 +242,12 @@ export class GrantTable {
       const holder = this.#attempts.get(attempt);
       if (holder !== undefined) this.#end(holder, 'released');
     }
+    return this.#finish(timeMs);
+  }
+
+  /** Restarts the duration of an expiring lock. */
+  extend(holder: ExpiringEntry, durationMs: number, timeMs: number): GrantChanges {
+    this.#replace(holder, withDuration(holder, durationMs));
     return this.#finish(timeMs);
   }
 
@@ -245,8 +284,8 @@ export class GrantTable {
   }
 
   /**
-   * Starts and ends lock-delays, after the replicated clock has advanced to `timeMs`. A lock-delay keeps a lock
-   * unavailable for a while after its holder has lost it.
+   * Starts and ends lock-delays and durations, after the replicated clock has advanced to `timeMs`. A lock-delay keeps
+   * a lock unavailable for a while after its holder has lost it.
    */
   advance(timeMs: number): GrantChanges {
     for (const entry of [...this.#delayed.values()]) {
@@ -255,6 +294,7 @@ export class GrantTable {
         this.#replace(entry, { ...entry, barsUntilMs: timeMs + entry.lockDelayMs });
       else if (entry.barsUntilMs <= timeMs) this.#end(entry, 'lockDelayOver');
     }
+    this.#advanceDurations(timeMs);
     return this.#finish(timeMs);
   }
 
@@ -267,6 +307,22 @@ export class GrantTable {
     this.#insert(record.entry);
     this.#dirty.clear();
     this.#changed.clear();
+  }
+
+  #advanceDurations(timeMs: number): void {
+    for (const holder of this.#expiring.starting()) {
+      // The leader rounds `timeMs` down and adds the fraction later, which must not shorten the duration.
+      const deadline = timeMs + holder.durationMs + 1;
+      const expiresAtMs = holder.expiresAtMs === DELAY_NOT_STARTED ? DELAY_STARTING : deadline;
+      const started: ExpiringEntry = { ...holder, expiresAtMs };
+      this.#replace(holder, started);
+    }
+    for (let freed = 0; freed < EXPIRE_NAMES_TARGET; ) {
+      const holder = this.#expiring.firstDue(timeMs);
+      if (holder === undefined) return;
+      this.#end(holder, 'durationOver');
+      freed += holder.names.length;
+    }
   }
 
   /** Removes and returns the holders of a stolen lock. A holder of several locks loses all of them. */
@@ -287,6 +343,15 @@ export class GrantTable {
     const newNames = request.names.filter((name) => this.#queues.get(name) === undefined).length;
     if (this.#queues.size + newNames > namesMax) {
       return refuse('TOO_MANY_GRANTS', `${this.#queues.size} names and ${newNames} new ones, at most ${namesMax}`);
+    }
+    if (request.durationMs !== undefined) {
+      const { count } = this.expiringOwners.total;
+      const max = withReserve(EXPIRING_LOCKS_MAX);
+      if (count + request.names.length > max)
+        return refuse(
+          'TOO_MANY_GRANTS',
+          `${count} expiring locks and ${request.names.length} new ones, at most ${max}`,
+        );
     }
     for (const name of request.names) {
       const queue = this.#queues.get(name);
@@ -310,7 +375,7 @@ export class GrantTable {
   }
 
   #end(entry: GrantEntry, end: GrantEnd): void {
-    const isLoss = end === 'leaseExpired' || end === 'forced';
+    const isLoss = end === 'leaseExpired' || end === 'forced' || end === 'durationOver';
     this.#delete(entry);
     if (!isLoss || !isHeld(entry) || entry.lockDelayMs === 0) return;
     this.#insert({ ...entry, barsUntilMs: DELAY_NOT_STARTED });
@@ -337,7 +402,8 @@ export class GrantTable {
       this.#clock = { ...this.#clock, lastToken: token + next.tokens - 1 };
       const [name = ''] = next.names;
       const slots = this.#queues.get(name)?.freeSlots(next) ?? [];
-      this.#replace(next, { ...next, token, slots, grantedMs: timeMs });
+      const holder = { ...next, token, slots, grantedMs: timeMs };
+      this.#replace(next, isExpiring(holder) ? withDuration(holder, holder.durationMs) : holder);
       checked.clear();
       for (const taken of next.names) check(taken);
     }
@@ -373,10 +439,12 @@ export class GrantTable {
     else {
       assert(!this.#attempts.has(entry.attempt), 'duplicate attempt ID', { place: entry.place });
       this.#attempts.set(entry.attempt, entry);
-      const onLease = this.#leases.get(entry.lease) ?? new Map<number, GrantEntry>();
-      this.#leases.set(entry.lease, onLease.set(entry.place, entry));
-      this.#addExtraLoad(entry.lease, extraLoadOf(entry));
-      this.owners.add(this.#ownerOf(entry.lease), entry.names.length, grantBytes(entry));
+      if (isExpiring(entry)) this.#expiring.add(entry);
+      if (entry.lease !== 0n) {
+        const onLease = this.#leases.get(entry.lease) ?? new Map<number, GrantEntry>();
+        this.#leases.set(entry.lease, onLease.set(entry.place, entry));
+      }
+      this.#count(entry, 1);
     }
     this.#changed.set(entry.place, entry);
     this.#heapBytes += grantBytes(entry);
@@ -393,19 +461,24 @@ export class GrantTable {
     if (entry.barsUntilMs > 0) this.#delayed.delete(entry.place);
     else {
       this.#attempts.delete(entry.attempt);
+      if (isExpiring(entry)) this.#expiring.remove(entry);
       const onLease = this.#leases.get(entry.lease);
       onLease?.delete(entry.place);
       if (onLease?.size === 0) this.#leases.delete(entry.lease);
-      this.#addExtraLoad(entry.lease, -extraLoadOf(entry));
-      this.owners.add(this.#ownerOf(entry.lease), -entry.names.length, -grantBytes(entry));
+      this.#count(entry, -1);
     }
     this.#changed.set(entry.place, undefined);
     this.#heapBytes -= grantBytes(entry);
   }
 
-  #addExtraLoad(lease: bigint, by: number): void {
-    if (by === 0) return;
-    const load = (this.#extraLoads.get(lease) ?? 0) + by;
+  /** Adds a holder or waiter to the load of its owner and its lease, or subtracts it. */
+  #count(entry: GrantEntry, sign: 1 | -1): void {
+    const { lease } = entry;
+    const owner = isExpiring(entry) ? entry.account : this.#ownerOf(lease);
+    this.owners.add(owner, sign * entry.names.length, sign * grantBytes(entry));
+    const extra = extraLoadOf(entry);
+    if (extra === 0 || lease === 0n) return;
+    const load = (this.#extraLoads.get(lease) ?? 0) + sign * extra;
     if (load === 0) this.#extraLoads.delete(lease);
     else this.#extraLoads.set(lease, load);
   }
@@ -421,10 +494,12 @@ function isSameNames(a: readonly ByteString[], b: readonly ByteString[]): boolea
 }
 
 function isSameRequest(entry: GrantEntry, request: AcquireRequest): boolean {
-  const { mode, lease, weight } = request;
-  return (
-    isSameNames(entry.names, request.names) && entry.mode === mode && entry.lease === lease && entry.weight === weight
-  );
+  if (!isSameNames(entry.names, request.names) || entry.mode !== request.mode || entry.weight !== request.weight)
+    return false;
+  if (!isExpiring(entry)) return request.durationMs === undefined && entry.lease === request.lease;
+  // The holder of an expiring lock has left its lease, and an extension may have changed its duration.
+  const hasSameLease = entry.token > 0 || entry.lease === request.lease;
+  return request.durationMs !== undefined && entry.owner === request.owner && hasSameLease;
 }
 
 function conflictingRetry({ attempt }: GrantEntry): Refusal {

@@ -15,6 +15,8 @@ interface CommandFacts {
   readonly changesData?: true;
 }
 
+export const EXPIRING_LOCK_LEVEL = 9;
+
 const COMMAND_KINDS = {
   put: { level: 0, isSessionWrite: true, access: 'keys', changesData: true },
   deleteRange: { level: 0, isSessionWrite: true, access: 'keys', changesData: true },
@@ -32,6 +34,8 @@ const COMMAND_KINDS = {
   grantRelease: { level: 0, isSessionWrite: true, access: 'keys' },
   grantForce: { level: 0, isSessionWrite: false, access: 'root' },
   grantProclaim: { level: 0, isSessionWrite: true, access: 'keys' },
+  grantExtend: { level: EXPIRING_LOCK_LEVEL, isSessionWrite: true, access: 'keys' },
+  grantReleaseOwned: { level: EXPIRING_LOCK_LEVEL, isSessionWrite: true, access: 'keys' },
   raiseLevel: { level: 1, isSessionWrite: false, access: 'member' },
   changeMember: { level: 2, isSessionWrite: false, access: 'root' },
   changeAuth: { level: 3, isSessionWrite: false, access: 'root' },

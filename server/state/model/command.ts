@@ -19,14 +19,19 @@ export type Command =
   | SessionOpenCommand
   | ClusterTimeCommand
   | VoidCommand
-  | GrantAcquireCommand
-  | GrantReleaseCommand
-  | GrantForceCommand
-  | GrantProclaimCommand
+  | GrantCommand
   | RaiseLevelCommand
   | ChangeMemberCommand
   | ChangeAuthCommand
   | ChangeAlarmCommand;
+
+export type GrantCommand =
+  | GrantAcquireCommand
+  | GrantReleaseCommand
+  | GrantForceCommand
+  | GrantProclaimCommand
+  | GrantExtendCommand
+  | GrantReleaseOwnedCommand;
 
 /** Identifies a write within a client session, so that retries are deduplicated. Other writes have no stamp. */
 export interface Stamp {
@@ -276,6 +281,23 @@ export interface GrantProclaimCommand {
   readonly attempt: string;
   readonly token: number;
   readonly value: ByteString;
+}
+
+/** Selects the holder of the expiring lock `name`, if its owner ID is `owner`. */
+export interface OwnedLock {
+  readonly name: ByteString;
+  readonly owner: string;
+}
+
+/** Restarts the duration of an expiring lock. Its result is that of a try-lock. */
+export interface GrantExtendCommand extends OwnedLock {
+  readonly kind: 'grantExtend';
+  readonly durationMs: number;
+}
+
+/** Releases an expiring lock. Its result is that of a release. */
+export interface GrantReleaseOwnedCommand extends OwnedLock {
+  readonly kind: 'grantReleaseOwned';
 }
 
 /** Raises the cluster's feature level. The leader proposes it once every member supports the commands of `level`. */

@@ -1,5 +1,6 @@
 /** The state of one request to acquire a lock, semaphore or election, from queueing until it is released or lost. */
 import type { ByteString } from '../../lib/bytes.js';
+import type { Owner } from '../../lib/owners.js';
 
 export type GrantMode = 'exclusive' | 'shared';
 
@@ -11,6 +12,7 @@ export interface AcquireRequest {
   readonly names: readonly ByteString[];
   /** Optional owner ID ('' for none). A request that would wait behind its own owner is rejected as a deadlock. */
   readonly owner: string;
+  /** An expiring lock needs its lease only to wait, so its holder and its try-lock have 0n. */
   readonly lease: bigint;
   readonly mode: GrantMode;
   /** The number of semaphore permits that a shared request takes, at least 1. Always 1 in exclusive mode. */
@@ -30,6 +32,8 @@ export interface AcquireRequest {
   readonly metadata: ByteString;
   /** The value that observers see, such as the address of an elected leader. */
   readonly value: ByteString;
+  /** Makes it an expiring lock, which ends this long after its grant or its last extension. */
+  readonly durationMs?: number;
 }
 
 /** An acquire request with the options that apply only when it arrives, and are not stored. */
@@ -67,9 +71,33 @@ export interface GrantEntry extends AcquireRequest {
   readonly barsUntilMs: number;
 }
 
+/** A holder or waiter of an expiring lock. */
+export interface ExpiringEntry extends GrantEntry {
+  readonly durationMs: number;
+  /** The deadline on the replicated clock, or 0 for a waiter. It starts in the two steps of `barsUntilMs`. */
+  readonly expiresAtMs: number;
+  /** The user or client against whose limits the entry counts, because it has no lease that would show that. */
+  readonly account: Owner;
+}
+
+export function isExpiring(entry: GrantEntry): entry is ExpiringEntry {
+  return entry.durationMs !== undefined;
+}
+
+/**
+ * Returns how long an expiring lock lasts after `timeMs`: its whole duration if that has not started. Returns undefined
+ * for any other entry, and during the lock-delay.
+ */
+export function remainingMsOf(entry: GrantEntry, timeMs: number): number | undefined {
+  if (!isExpiring(entry) || entry.barsUntilMs > 0) return undefined;
+  const { durationMs, expiresAtMs } = entry;
+  const isRunning = expiresAtMs > 0 && expiresAtMs < DELAY_STARTING;
+  return isRunning ? Math.min(durationMs, Math.max(0, expiresAtMs - timeMs)) : durationMs;
+}
+
 /** Creates a lock waiter. It lists each field, because in V8 a spread costs more than the rest of the command. */
-export function newEntry(request: NewRequest, place: number, cameMs: number): GrantEntry {
-  return {
+export function newEntry(request: NewRequest, place: number, cameMs: number, account: Owner = ''): GrantEntry {
+  const entry = {
     attempt: request.attempt,
     names: request.names,
     owner: request.owner,
@@ -90,6 +118,13 @@ export function newEntry(request: NewRequest, place: number, cameMs: number): Gr
     slots: NO_SLOTS,
     barsUntilMs: 0,
   };
+  const { durationMs } = request;
+  return durationMs === undefined ? entry : ({ ...entry, durationMs, expiresAtMs: 0, account } as ExpiringEntry);
+}
+
+/** Returns the holder of an expiring lock with a duration that is yet to start. */
+export function withDuration(holder: ExpiringEntry, durationMs: number): ExpiringEntry {
+  return { ...holder, lease: 0n, durationMs, expiresAtMs: DELAY_NOT_STARTED };
 }
 
 /** Marks a request that stole its lock. It is above every priority that a client can request. */
@@ -109,6 +144,11 @@ export function compareWaiters(a: GrantEntry, b: GrantEntry): number {
 
 export function isHeld(entry: GrantEntry): boolean {
   return entry.token > 0 && entry.barsUntilMs === 0;
+}
+
+/** Whether the entry ends with its lease. A former holder in its lock-delay and the holder of an expiring lock do not. */
+export function isAttached(entry: GrantEntry): boolean {
+  return entry.barsUntilMs === 0 && !(isExpiring(entry) && entry.token > 0);
 }
 
 export function hasToken(entry: Pick<GrantEntry, 'token' | 'tokens'>, token: number): boolean {

@@ -8,7 +8,7 @@ import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
-import type { GrantEntry, GrantMode, AcquireRequest } from '../../state/model/grant-entry.js';
+import type { AcquireRequest, ExpiringEntry, GrantEntry, GrantMode } from '../../state/model/grant-entry.js';
 import type { GrantClock } from '../../state/model/result.js';
 import { enumValueAt } from './query-codec.js';
 
@@ -24,6 +24,10 @@ export function decodeGrantClock(payload: Buffer): GrantClock {
   return { lastPlace: safeInteger(lastPlace), lastToken: safeInteger(lastToken), changes: safeInteger(changes) };
 }
 
+function isExpiring(entry: GrantEntry): entry is ExpiringEntry {
+  return entry.durationMs !== undefined;
+}
+
 export function encodeGrant(entry: GrantEntry): Uint8Array {
   const { place, isFirst, cameMs, grantedMs, token, slots, barsUntilMs } = entry;
   const message: wire.StoredGrant = {
@@ -36,12 +40,18 @@ export function encodeGrant(entry: GrantEntry): Uint8Array {
     slots: [...slots],
     barsUntilMs: BigInt(barsUntilMs),
   };
+  if (isExpiring(entry)) {
+    message.expiresAtMs = BigInt(entry.expiresAtMs);
+    if (typeof entry.account === 'number') message.user = BigInt(entry.account);
+    else message.client = entry.account;
+  }
   return writer.encodeBytes((to) => wire.StoredGrant.encode(message, to));
 }
 
 export function decodeGrant(payload: Buffer): GrantEntry {
-  const { wish, place, isFirst, cameMs, grantedMs, token, slots, barsUntilMs } = wire.StoredGrant.decode(payload);
-  return {
+  const stored = wire.StoredGrant.decode(payload);
+  const { wish, place, isFirst, cameMs, grantedMs, token, slots, barsUntilMs } = stored;
+  const entry = {
     ...acquireRequestFromWire(wish),
     place: safeInteger(place),
     isFirst,
@@ -51,6 +61,11 @@ export function decodeGrant(payload: Buffer): GrantEntry {
     slots,
     barsUntilMs: safeInteger(barsUntilMs),
   };
+  if (!isExpiring(entry)) return entry;
+  const { expiresAtMs = 0n, user, client = '' } = stored;
+  const account = user === undefined ? client : safeInteger(user);
+  const expiring: ExpiringEntry = { ...entry, expiresAtMs: safeInteger(expiresAtMs), account };
+  return expiring;
 }
 
 /** Indexed by protobuf enum number. */
@@ -71,13 +86,14 @@ export function acquireRequestToWire(request: AcquireRequest): log.GrantWish {
     tokens,
     metadata: bytesFrom(request.metadata),
     value: bytesFrom(request.value),
+    durationMs: request.durationMs,
   };
 }
 
 export function acquireRequestFromWire(request: log.GrantWish | undefined): AcquireRequest {
   if (request === undefined) throw new RangeError('the grant has no acquire request');
-  const { attempt, owner, lease, weight, capacity, priority, lockDelayMs } = request;
-  return {
+  const { attempt, owner, lease, weight, capacity, priority, lockDelayMs, durationMs } = request;
+  const decoded = {
     attempt,
     names: request.names.map(byteStringFrom),
     owner,
@@ -91,4 +107,5 @@ export function acquireRequestFromWire(request: log.GrantWish | undefined): Acqu
     metadata: byteStringFrom(request.metadata),
     value: byteStringFrom(request.value),
   };
+  return durationMs === undefined ? decoded : { ...decoded, durationMs };
 }

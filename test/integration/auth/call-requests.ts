@@ -110,6 +110,15 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(ElectionDefinition, ELECTION.observe, (generator) => ({ name: bytesFrom(generator.name()) })),
   request(CoordinationDefinition, COORDINATION.acquire, kv.acquire),
   request(CoordinationDefinition, COORDINATION.release, (generator) => ({ attempt: generator.attempt() })),
+  request(CoordinationDefinition, COORDINATION.extend, (generator) => ({
+    name: bytesFrom(generator.name()),
+    owner: 'o',
+    durationMs: 1,
+  })),
+  request(CoordinationDefinition, COORDINATION.releaseOwned, (generator) => ({
+    name: bytesFrom(generator.name()),
+    owner: 'o',
+  })),
   request(CoordinationDefinition, COORDINATION.proclaim, (generator) => ({ attempt: generator.attempt(), token: 1n })),
   request(CoordinationDefinition, COORDINATION.force, (generator) => ({
     name: bytesFrom(generator.name()),

@@ -148,6 +148,10 @@ function mayQueue({ rights }: Caller, name: string, lease: bigint, leaseState: L
   return rights.readsNames([name]) && rights.writes(key) && rights.writesAttached(attachedTo(leaseState, lease));
 }
 
+function mayChangeOwned({ rights }: Caller, { name }: { readonly name: Buffer }): boolean {
+  return rights.writesNames([text(name)]);
+}
+
 /** Proclaim and Resign compare the leader key and then write it. */
 function mayMoveLeader({ rights }: Caller, leader: LeaderKey | undefined): boolean {
   const key = text(leader?.key ?? Buffer.alloc(0));
@@ -232,6 +236,8 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(ElectionDefinition, ELECTION.observe, ({ rights }, { name }) => rights.readsNames([text(name)])),
   rule(CoordinationDefinition, COORDINATION.acquire, mayAcquire),
   rule(CoordinationDefinition, COORDINATION.release, mayMoveAttempt),
+  rule(CoordinationDefinition, COORDINATION.extend, mayChangeOwned),
+  rule(CoordinationDefinition, COORDINATION.releaseOwned, mayChangeOwned),
   rule(CoordinationDefinition, COORDINATION.proclaim, mayMoveAttempt),
   rule(CoordinationDefinition, COORDINATION.force, rootOnly),
   rule(CoordinationDefinition, COORDINATION.describe, mayDescribe),
@@ -317,6 +323,9 @@ export function maySend(caller: Caller, request: SessionRequest, leaseState: Lea
     case 'grantProclaim':
     case 'grantAwait':
       return mayMoveAttempt(caller, request.value, leaseState);
+    case 'grantExtend':
+    case 'grantReleaseOwned':
+      return mayChangeOwned(caller, request.value);
     case 'leaseGrant':
     case 'void':
     case 'cancel':

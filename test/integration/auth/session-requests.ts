@@ -27,6 +27,8 @@ const VALUES: { readonly [K in Kind]: (generator: ArgumentGenerator) => ValueOf<
   grantAcquire: kv.acquire,
   grantRelease: (generator) => GrantReleaseRequest.fromPartial({ attempt: generator.attempt() }),
   grantProclaim: (generator) => GrantProclaimRequest.fromPartial({ attempt: generator.attempt(), token: 1n }),
+  grantExtend: (generator) => ({ name: bytesFrom(generator.name()), owner: 'o', durationMs: 1 }),
+  grantReleaseOwned: (generator) => ({ name: bytesFrom(generator.name()), owner: 'o' }),
   grantAwait: (generator) => {
     const attempt = generator.attempt();
     const name = bytesFrom(generator.attempts.get(attempt)?.names[0] ?? '');

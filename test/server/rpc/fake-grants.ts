@@ -21,5 +21,5 @@ export const NO_GRANTS: GrantMember = {
   ranked: unexpected,
   next: unexpected,
   header: unexpected,
-  timeMs: 0,
+  time: { timeMs: 0, estimatedMs: 0 },
 };

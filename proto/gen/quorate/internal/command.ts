@@ -234,7 +234,7 @@ export interface LogCommand {
     /** Registers a client session, which deduplicates the client's retried writes. */
     { $case: "sessionOpen"; value: SessionOpenCommand }
     | //
-    /** Advances the cluster's replicated clock, by which client sessions and lock-delays expire. */
+    /** Advances the cluster's replicated clock, by which client sessions, lock-delays and expiring locks end. */
     { $case: "clusterTime"; value: ClusterTimeCommand }
     | //
     /** A no-op write that keeps a client session alive or takes the place of a canceled write. */
@@ -263,6 +263,12 @@ export interface LogCommand {
     | //
     /** Raises or clears an alarm. Requires feature level 4. */
     { $case: "changeAlarm"; value: ChangeAlarmCommand }
+    | //
+    /** Restarts the duration of an expiring lock. Requires feature level 9. */
+    { $case: "grantExtend"; value: GrantExtendCommand }
+    | //
+    /** Releases an expiring lock by its owner ID. Requires feature level 9. */
+    { $case: "grantReleaseOwned"; value: GrantReleaseOwnedCommand }
     | undefined;
   /** The session and sequence number that deduplicate this write. Absent for writes outside a session. */
   stamp:
@@ -671,6 +677,8 @@ export interface GrantWish {
   value: Buffer;
   /** How many consecutive fencing tokens to reserve, so that the client can reuse the lock. 0 means 1. */
   tokens: number;
+  /** For an expiring lock: how long it lasts after its grant or its last extension. Requires feature level 9. */
+  durationMs?: number | undefined;
 }
 
 /** Releases a held lock, semaphore permit or leadership, or withdraws an acquire request that is still waiting. */
@@ -703,6 +711,24 @@ export interface GrantProclaimCommand {
   token: bigint;
   /** The new value. */
   value: Buffer;
+}
+
+/** Restarts the duration of an expiring lock, if `owner` holds it. */
+export interface GrantExtendCommand {
+  /** One of the holder's lock names. */
+  name: Buffer;
+  /** The holder's owner ID. */
+  owner: string;
+  /** The new duration. */
+  durationMs: number;
+}
+
+/** Releases an expiring lock, if `owner` holds it. */
+export interface GrantReleaseOwnedCommand {
+  /** One of the holder's lock names. */
+  name: Buffer;
+  /** The holder's owner ID. */
+  owner: string;
 }
 
 /** Records that all members support a feature level (a version of the command set), so that the log may use it. */
@@ -924,6 +950,12 @@ export const LogCommand: MessageFns<LogCommand> = {
       case "changeAlarm":
         ChangeAlarmCommand.encode(message.command.value, writer.uint32(194).fork()).join();
         break;
+      case "grantExtend":
+        GrantExtendCommand.encode(message.command.value, writer.uint32(210).fork()).join();
+        break;
+      case "grantReleaseOwned":
+        GrantReleaseOwnedCommand.encode(message.command.value, writer.uint32(218).fork()).join();
+        break;
     }
     if (message.stamp !== undefined) {
       Stamp.encode(message.stamp, writer.uint32(122).fork()).join();
@@ -1132,6 +1164,25 @@ export const LogCommand: MessageFns<LogCommand> = {
             message.command = { $case: "changeAlarm", value: ChangeAlarmCommand.decode(reader, reader.uint32()) };
             continue;
           }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.command = { $case: "grantExtend", value: GrantExtendCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.command = {
+              $case: "grantReleaseOwned",
+              value: GrantReleaseOwnedCommand.decode(reader, reader.uint32()),
+            };
+            continue;
+          }
           case 15: {
             if (tag !== 122) {
               break;
@@ -1296,6 +1347,21 @@ export const LogCommand: MessageFns<LogCommand> = {
       case "changeAlarm": {
         if (object.command?.value !== undefined && object.command?.value !== null) {
           message.command = { $case: "changeAlarm", value: ChangeAlarmCommand.fromPartial(object.command.value) };
+        }
+        break;
+      }
+      case "grantExtend": {
+        if (object.command?.value !== undefined && object.command?.value !== null) {
+          message.command = { $case: "grantExtend", value: GrantExtendCommand.fromPartial(object.command.value) };
+        }
+        break;
+      }
+      case "grantReleaseOwned": {
+        if (object.command?.value !== undefined && object.command?.value !== null) {
+          message.command = {
+            $case: "grantReleaseOwned",
+            value: GrantReleaseOwnedCommand.fromPartial(object.command.value),
+          };
         }
         break;
       }
@@ -4120,6 +4186,7 @@ function createBaseGrantWish(): GrantWish {
     metadata: Buffer.alloc(0),
     value: Buffer.alloc(0),
     tokens: 0,
+    durationMs: undefined,
   };
 }
 
@@ -4163,6 +4230,9 @@ export const GrantWish: MessageFns<GrantWish> = {
     }
     if (message.tokens !== 0) {
       writer.uint32(96).uint32(message.tokens);
+    }
+    if (message.durationMs !== undefined) {
+      writer.uint32(104).uint32(message.durationMs);
     }
     return writer;
   },
@@ -4276,6 +4346,14 @@ export const GrantWish: MessageFns<GrantWish> = {
             message.tokens = reader.uint32();
             continue;
           }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.durationMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4305,6 +4383,7 @@ export const GrantWish: MessageFns<GrantWish> = {
     message.metadata = object.metadata ?? Buffer.alloc(0);
     message.value = object.value ?? Buffer.alloc(0);
     message.tokens = object.tokens ?? 0;
+    message.durationMs = object.durationMs ?? undefined;
     return message;
   },
 };
@@ -4548,6 +4627,152 @@ export const GrantProclaimCommand: MessageFns<GrantProclaimCommand> = {
     message.attempt = object.attempt ?? "";
     message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : 0n;
     message.value = object.value ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
+function createBaseGrantExtendCommand(): GrantExtendCommand {
+  return { name: Buffer.alloc(0), owner: "", durationMs: 0 };
+}
+
+export const GrantExtendCommand: MessageFns<GrantExtendCommand> = {
+  encode(message: GrantExtendCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.owner !== "") {
+      writer.uint32(18).string(message.owner);
+    }
+    if (message.durationMs !== 0) {
+      writer.uint32(24).uint32(message.durationMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GrantExtendCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGrantExtendCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.durationMs = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GrantExtendCommand>): GrantExtendCommand {
+    return GrantExtendCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GrantExtendCommand>): GrantExtendCommand {
+    const message = createBaseGrantExtendCommand();
+    message.name = object.name ?? Buffer.alloc(0);
+    message.owner = object.owner ?? "";
+    message.durationMs = object.durationMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseGrantReleaseOwnedCommand(): GrantReleaseOwnedCommand {
+  return { name: Buffer.alloc(0), owner: "" };
+}
+
+export const GrantReleaseOwnedCommand: MessageFns<GrantReleaseOwnedCommand> = {
+  encode(message: GrantReleaseOwnedCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.owner !== "") {
+      writer.uint32(18).string(message.owner);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GrantReleaseOwnedCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGrantReleaseOwnedCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GrantReleaseOwnedCommand>): GrantReleaseOwnedCommand {
+    return GrantReleaseOwnedCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GrantReleaseOwnedCommand>): GrantReleaseOwnedCommand {
+    const message = createBaseGrantReleaseOwnedCommand();
+    message.name = object.name ?? Buffer.alloc(0);
+    message.owner = object.owner ?? "";
     return message;
   },
 };

@@ -339,6 +339,19 @@ export interface StoredGrant {
   slots: number[];
   /** If the holder lost the lock without releasing it, the replicated-clock time until which it stays blocked. Else 0. */
   barsUntilMs: bigint;
+  /**
+   * For an expiring lock: its deadline on the replicated clock, or 0 for a waiter. 2^53-1 and 2^53-2 stand for the two
+   * steps before the duration starts. Requires feature level 9, like the next two fields.
+   */
+  expiresAtMs?:
+    | bigint
+    | undefined;
+  /** For an expiring lock: the ID of the user who requested it. */
+  user?:
+    | bigint
+    | undefined;
+  /** For an expiring lock without a user: the name of the client that requested it. May be empty. */
+  client?: string | undefined;
 }
 
 /** The cluster-wide authentication settings. */
@@ -2448,6 +2461,9 @@ function createBaseStoredGrant(): StoredGrant {
     token: 0n,
     slots: [],
     barsUntilMs: 0n,
+    expiresAtMs: undefined,
+    user: undefined,
+    client: undefined,
   };
 }
 
@@ -2495,6 +2511,21 @@ export const StoredGrant: MessageFns<StoredGrant> = {
         throw new globalThis.Error("value provided for field message.barsUntilMs of type uint64 too large");
       }
       writer.uint32(64).uint64(message.barsUntilMs);
+    }
+    if (message.expiresAtMs !== undefined) {
+      if (BigInt.asUintN(64, message.expiresAtMs) !== message.expiresAtMs) {
+        throw new globalThis.Error("value provided for field message.expiresAtMs of type uint64 too large");
+      }
+      writer.uint32(72).uint64(message.expiresAtMs);
+    }
+    if (message.user !== undefined) {
+      if (BigInt.asUintN(64, message.user) !== message.user) {
+        throw new globalThis.Error("value provided for field message.user of type uint64 too large");
+      }
+      writer.uint32(80).uint64(message.user);
+    }
+    if (message.client !== undefined) {
+      writer.uint32(90).string(message.client);
     }
     return writer;
   },
@@ -2586,6 +2617,30 @@ export const StoredGrant: MessageFns<StoredGrant> = {
             message.barsUntilMs = reader.uint64() as bigint;
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.expiresAtMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.user = reader.uint64() as bigint;
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2613,6 +2668,11 @@ export const StoredGrant: MessageFns<StoredGrant> = {
     message.barsUntilMs = (object.barsUntilMs !== undefined && object.barsUntilMs !== null)
       ? BigInt(object.barsUntilMs)
       : 0n;
+    message.expiresAtMs = (object.expiresAtMs !== undefined && object.expiresAtMs !== null)
+      ? BigInt(object.expiresAtMs)
+      : undefined;
+    message.user = (object.user !== undefined && object.user !== null) ? BigInt(object.user) : undefined;
+    message.client = object.client ?? undefined;
     return message;
   },
 };

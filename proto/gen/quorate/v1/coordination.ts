@@ -52,6 +52,11 @@ export const GrantMode = {
    * caller needs write permission for those too. Requires feature level 7.
    */
   STEAL: 2,
+  /**
+   * EXPIRING - Only in a request: an exclusive lock that ends `duration_ms` after its grant or its last extension, whether or not
+   * its client lives. It needs an `owner`, and reserves one token. Requires feature level 9.
+   */
+  EXPIRING: 3,
   UNRECOGNIZED: -1,
 } as const;
 
@@ -61,6 +66,7 @@ export namespace GrantMode {
   export type EXCLUSIVE = typeof GrantMode.EXCLUSIVE;
   export type SHARED = typeof GrantMode.SHARED;
   export type STEAL = typeof GrantMode.STEAL;
+  export type EXPIRING = typeof GrantMode.EXPIRING;
   export type UNRECOGNIZED = typeof GrantMode.UNRECOGNIZED;
 }
 
@@ -118,7 +124,10 @@ export interface GrantAcquireRequest {
    * rejected unless both requests are in shared mode.
    */
   owner: string;
-  /** The lease whose expiry or revocation releases the lock or withdraws the waiting request. Required. */
+  /**
+   * The lease whose expiry or revocation releases the lock or withdraws the waiting request. Required, except for an
+   * expiring lock with `no_wait`. An expiring lock leaves its lease when it is granted.
+   */
   lease: bigint;
   /** The lock mode. A request for several locks must be exclusive. */
   mode: GrantMode;
@@ -150,6 +159,8 @@ export interface GrantAcquireRequest {
     | undefined;
   /** On a session stream: up to 128 keys, whose entries the response or notice with the fencing token has as `values`. */
   read: Buffer[];
+  /** With GRANT_MODE_EXPIRING: how long the lock lasts, from 1 ms to 7 days. */
+  durationMs?: number | undefined;
 }
 
 /** The result of an acquire request. */
@@ -302,6 +313,24 @@ export interface GrantReleaseResponse {
   released: boolean;
 }
 
+/** Gives an expiring lock a new duration. The holder of several locks is extended as a whole. */
+export interface GrantExtendRequest {
+  /** The full name, such as `mutex/NAME`. */
+  name: Buffer;
+  /** The owner ID of the acquire request. */
+  owner: string;
+  /** How long the lock lasts from now on, from 1 ms to 7 days. It may be less than the remaining time. */
+  durationMs: number;
+}
+
+/** Releases an expiring lock by its owner ID. The holder of several locks releases all of them. */
+export interface GrantReleaseOwnedRequest {
+  /** The full name, such as `mutex/NAME`. */
+  name: Buffer;
+  /** The owner ID of the acquire request. */
+  owner: string;
+}
+
 /** Updates the value that a lock holder or election leader publishes, such as its address. */
 export interface GrantProclaimRequest {
   /** The client-chosen ID of the acquire request that holds the lock. */
@@ -406,7 +435,10 @@ export interface GrantEntry {
   names: Buffer[];
   /** The owner ID of the request, if any. */
   owner: string;
-  /** The lease whose expiry or revocation releases the lock or withdraws the waiting request. */
+  /**
+   * The lease whose expiry or revocation releases the lock or withdraws the waiting request. 0 for the holder of an
+   * expiring lock.
+   */
   lease: bigint;
   /** The lock mode. */
   mode: GrantMode;
@@ -432,6 +464,8 @@ export interface GrantEntry {
   isBar: boolean;
   /** The number of consecutive fencing tokens that the holder has reserved, starting at `token`. */
   tokens: number;
+  /** For an expiring lock: the holder's remaining time as this member estimates it, or the waiter's duration. Since 0.10.0. */
+  remainingMs?: number | undefined;
 }
 
 /** An edge of the wait-for graph: a waiter and a holder that blocks it. */
@@ -483,6 +517,7 @@ function createBaseGrantAcquireRequest(): GrantAcquireRequest {
     tokens: 0,
     subscribe: undefined,
     read: [],
+    durationMs: undefined,
   };
 }
 
@@ -535,6 +570,9 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
     }
     for (const v of message.read) {
       writer.uint32(122).bytes(v!);
+    }
+    if (message.durationMs !== undefined) {
+      writer.uint32(128).uint32(message.durationMs);
     }
     return writer;
   },
@@ -672,6 +710,14 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
             message.read.push(Buffer.from(reader.bytes()));
             continue;
           }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.durationMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -704,6 +750,7 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
     message.tokens = object.tokens ?? 0;
     message.subscribe = object.subscribe ?? undefined;
     message.read = object.read?.map((e) => e) || [];
+    message.durationMs = object.durationMs ?? undefined;
     return message;
   },
 };
@@ -1508,6 +1555,152 @@ export const GrantReleaseResponse: MessageFns<GrantReleaseResponse> = {
   },
 };
 
+function createBaseGrantExtendRequest(): GrantExtendRequest {
+  return { name: Buffer.alloc(0), owner: "", durationMs: 0 };
+}
+
+export const GrantExtendRequest: MessageFns<GrantExtendRequest> = {
+  encode(message: GrantExtendRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.owner !== "") {
+      writer.uint32(18).string(message.owner);
+    }
+    if (message.durationMs !== 0) {
+      writer.uint32(24).uint32(message.durationMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GrantExtendRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGrantExtendRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.durationMs = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GrantExtendRequest>): GrantExtendRequest {
+    return GrantExtendRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GrantExtendRequest>): GrantExtendRequest {
+    const message = createBaseGrantExtendRequest();
+    message.name = object.name ?? Buffer.alloc(0);
+    message.owner = object.owner ?? "";
+    message.durationMs = object.durationMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseGrantReleaseOwnedRequest(): GrantReleaseOwnedRequest {
+  return { name: Buffer.alloc(0), owner: "" };
+}
+
+export const GrantReleaseOwnedRequest: MessageFns<GrantReleaseOwnedRequest> = {
+  encode(message: GrantReleaseOwnedRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.owner !== "") {
+      writer.uint32(18).string(message.owner);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GrantReleaseOwnedRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGrantReleaseOwnedRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GrantReleaseOwnedRequest>): GrantReleaseOwnedRequest {
+    return GrantReleaseOwnedRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GrantReleaseOwnedRequest>): GrantReleaseOwnedRequest {
+    const message = createBaseGrantReleaseOwnedRequest();
+    message.name = object.name ?? Buffer.alloc(0);
+    message.owner = object.owner ?? "";
+    return message;
+  },
+};
+
 function createBaseGrantProclaimRequest(): GrantProclaimRequest {
   return { attempt: "", token: 0n, value: Buffer.alloc(0) };
 }
@@ -2174,6 +2367,7 @@ function createBaseGrantEntry(): GrantEntry {
     ageMs: 0n,
     isBar: false,
     tokens: 0,
+    remainingMs: undefined,
   };
 }
 
@@ -2242,6 +2436,9 @@ export const GrantEntry: MessageFns<GrantEntry> = {
     }
     if (message.tokens !== 0) {
       writer.uint32(128).uint32(message.tokens);
+    }
+    if (message.remainingMs !== undefined) {
+      writer.uint32(136).uint32(message.remainingMs);
     }
     return writer;
   },
@@ -2397,6 +2594,14 @@ export const GrantEntry: MessageFns<GrantEntry> = {
             message.tokens = reader.uint32();
             continue;
           }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.remainingMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2430,6 +2635,7 @@ export const GrantEntry: MessageFns<GrantEntry> = {
     message.ageMs = (object.ageMs !== undefined && object.ageMs !== null) ? BigInt(object.ageMs) : 0n;
     message.isBar = object.isBar ?? false;
     message.tokens = object.tokens ?? 0;
+    message.remainingMs = object.remainingMs ?? undefined;
     return message;
   },
 };
@@ -2678,7 +2884,7 @@ export const GrantObserveResponse: MessageFns<GrantObserveResponse> = {
   },
 };
 
-/** Served by every member. Acquire, Release and Proclaim are also available on the Session stream, which adds Await. */
+/** Served by every member. The writes except Force are also available on the Session stream, which adds Await. */
 export type CoordinationDefinition = typeof CoordinationDefinition;
 export const CoordinationDefinition = {
   name: "Coordination",
@@ -2700,6 +2906,27 @@ export const CoordinationDefinition = {
     release: {
       name: "Release",
       requestType: GrantReleaseRequest as typeof GrantReleaseRequest,
+      requestStream: false,
+      responseType: GrantReleaseResponse as typeof GrantReleaseResponse,
+      responseStream: false,
+      options: {},
+    },
+    /**
+     * Restarts the duration of an expiring lock, if `owner` holds it. `token` is 0 in the response if it does not.
+     * Requires feature level 9.
+     */
+    extend: {
+      name: "Extend",
+      requestType: GrantExtendRequest as typeof GrantExtendRequest,
+      requestStream: false,
+      responseType: GrantAcquireResponse as typeof GrantAcquireResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Releases an expiring lock, if `owner` holds it. Requires feature level 9. */
+    releaseOwned: {
+      name: "ReleaseOwned",
+      requestType: GrantReleaseOwnedRequest as typeof GrantReleaseOwnedRequest,
       requestStream: false,
       responseType: GrantReleaseResponse as typeof GrantReleaseResponse,
       responseStream: false,
@@ -2747,7 +2974,7 @@ export const CoordinationDefinition = {
   },
 } as const;
 
-/** Served by every member. Acquire, Release and Proclaim are also available on the Session stream, which adds Await. */
+/** Served by every member. The writes except Force are also available on the Session stream, which adds Await. */
 export type CoordinationService = typeof CoordinationService;
 export const CoordinationService = {
   /**
@@ -2771,6 +2998,32 @@ export const CoordinationService = {
     responseStream: false as const,
     requestSerialize: (value: GrantReleaseRequest): Buffer => Buffer.from(GrantReleaseRequest.encode(value).finish()),
     requestDeserialize: (value: Buffer): GrantReleaseRequest => GrantReleaseRequest.decode(value),
+    responseSerialize: (value: GrantReleaseResponse): Buffer =>
+      Buffer.from(GrantReleaseResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): GrantReleaseResponse => GrantReleaseResponse.decode(value),
+  },
+  /**
+   * Restarts the duration of an expiring lock, if `owner` holds it. `token` is 0 in the response if it does not.
+   * Requires feature level 9.
+   */
+  extend: {
+    path: "/quorate.v1.Coordination/Extend" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: GrantExtendRequest): Buffer => Buffer.from(GrantExtendRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): GrantExtendRequest => GrantExtendRequest.decode(value),
+    responseSerialize: (value: GrantAcquireResponse): Buffer =>
+      Buffer.from(GrantAcquireResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): GrantAcquireResponse => GrantAcquireResponse.decode(value),
+  },
+  /** Releases an expiring lock, if `owner` holds it. Requires feature level 9. */
+  releaseOwned: {
+    path: "/quorate.v1.Coordination/ReleaseOwned" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: GrantReleaseOwnedRequest): Buffer =>
+      Buffer.from(GrantReleaseOwnedRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): GrantReleaseOwnedRequest => GrantReleaseOwnedRequest.decode(value),
     responseSerialize: (value: GrantReleaseResponse): Buffer =>
       Buffer.from(GrantReleaseResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantReleaseResponse => GrantReleaseResponse.decode(value),
@@ -2831,6 +3084,13 @@ export interface CoordinationServer extends UntypedServiceImplementation {
   acquire: handleUnaryCall<GrantAcquireRequest, GrantAcquireResponse>;
   /** Releases a held lock, semaphore permit or leadership, or withdraws an acquire request that is still waiting. */
   release: handleUnaryCall<GrantReleaseRequest, GrantReleaseResponse>;
+  /**
+   * Restarts the duration of an expiring lock, if `owner` holds it. `token` is 0 in the response if it does not.
+   * Requires feature level 9.
+   */
+  extend: handleUnaryCall<GrantExtendRequest, GrantAcquireResponse>;
+  /** Releases an expiring lock, if `owner` holds it. Requires feature level 9. */
+  releaseOwned: handleUnaryCall<GrantReleaseOwnedRequest, GrantReleaseResponse>;
   /** Updates the value that observers see for a holder, such as an election leader's address. */
   proclaim: handleUnaryCall<GrantProclaimRequest, GrantProclaimResponse>;
   /** Forcibly releases a lock, for operators. The fencing token becomes invalid, but the holder's lease stays. */
@@ -2876,6 +3136,41 @@ export interface CoordinationClient extends Client {
   ): ClientUnaryCall;
   release(
     request: GrantReleaseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: GrantReleaseResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Restarts the duration of an expiring lock, if `owner` holds it. `token` is 0 in the response if it does not.
+   * Requires feature level 9.
+   */
+  extend(
+    request: GrantExtendRequest,
+    callback: (error: ServiceError | null, response: GrantAcquireResponse) => void,
+  ): ClientUnaryCall;
+  extend(
+    request: GrantExtendRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: GrantAcquireResponse) => void,
+  ): ClientUnaryCall;
+  extend(
+    request: GrantExtendRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: GrantAcquireResponse) => void,
+  ): ClientUnaryCall;
+  /** Releases an expiring lock, if `owner` holds it. Requires feature level 9. */
+  releaseOwned(
+    request: GrantReleaseOwnedRequest,
+    callback: (error: ServiceError | null, response: GrantReleaseResponse) => void,
+  ): ClientUnaryCall;
+  releaseOwned(
+    request: GrantReleaseOwnedRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: GrantReleaseResponse) => void,
+  ): ClientUnaryCall;
+  releaseOwned(
+    request: GrantReleaseOwnedRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantReleaseResponse) => void,

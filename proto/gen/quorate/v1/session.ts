@@ -41,9 +41,11 @@ import {
   GrantAcquireResponse,
   GrantAwaitRequest,
   GrantAwaitResponse,
+  GrantExtendRequest,
   GrantNotice,
   GrantProclaimRequest,
   GrantProclaimResponse,
+  GrantReleaseOwnedRequest,
   GrantReleaseRequest,
   GrantReleaseResponse,
 } from "./coordination.js";
@@ -189,6 +191,12 @@ export interface Request {
     | //
     /** Waits until an acquire request is granted or lost, or until the timeout. The sequence number is 0. */
     { $case: "grantAwait"; value: GrantAwaitRequest }
+    | //
+    /** Restarts the duration of an expiring lock. Needs a sequence number. */
+    { $case: "grantExtend"; value: GrantExtendRequest }
+    | //
+    /** Releases an expiring lock by its owner ID. Needs a sequence number. */
+    { $case: "grantReleaseOwned"; value: GrantReleaseOwnedRequest }
     | undefined;
   /** The W3C `traceparent` of the client's span, or empty. The member adds the trace ID to its logs about the request. */
   traceparent: string;
@@ -357,10 +365,10 @@ export interface Reply {
     /** The reply to `keep_session`, or to a `void` request that canceled a write before that write was applied. */
     { $case: "void"; value: Void }
     | //
-    /** The reply to `grant_acquire`. */
+    /** The reply to `grant_acquire` and `grant_extend`. */
     { $case: "grantAcquire"; value: GrantAcquireResponse }
     | //
-    /** The reply to `grant_release`. */
+    /** The reply to `grant_release` and `grant_release_owned`. */
     { $case: "grantRelease"; value: GrantReleaseResponse }
     | //
     /** The reply to `grant_proclaim`. */
@@ -696,6 +704,12 @@ export const Request: MessageFns<Request> = {
       case "grantAwait":
         GrantAwaitRequest.encode(message.request.value, writer.uint32(154).fork()).join();
         break;
+      case "grantExtend":
+        GrantExtendRequest.encode(message.request.value, writer.uint32(170).fork()).join();
+        break;
+      case "grantReleaseOwned":
+        GrantReleaseOwnedRequest.encode(message.request.value, writer.uint32(178).fork()).join();
+        break;
     }
     if (message.traceparent !== "") {
       writer.uint32(162).string(message.traceparent);
@@ -871,6 +885,25 @@ export const Request: MessageFns<Request> = {
             message.request = { $case: "grantAwait", value: GrantAwaitRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.request = { $case: "grantExtend", value: GrantExtendRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.request = {
+              $case: "grantReleaseOwned",
+              value: GrantReleaseOwnedRequest.decode(reader, reader.uint32()),
+            };
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -996,6 +1029,21 @@ export const Request: MessageFns<Request> = {
       case "grantAwait": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "grantAwait", value: GrantAwaitRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "grantExtend": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "grantExtend", value: GrantExtendRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "grantReleaseOwned": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = {
+            $case: "grantReleaseOwned",
+            value: GrantReleaseOwnedRequest.fromPartial(object.request.value),
+          };
         }
         break;
       }

@@ -97,6 +97,8 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   waitingRpc(ElectionDefinition, ELECTION.observe, () => ({ name: QUEUE })),
   waitingRpc(CoordinationDefinition, COORDINATION.acquire, acquire),
   rpc(CoordinationDefinition, COORDINATION.release, () => ({ attempt: 'attempt-1' })),
+  rpc(CoordinationDefinition, COORDINATION.extend, () => ({ name: lockOf(0), owner: 'o', durationMs: 1 })),
+  rpc(CoordinationDefinition, COORDINATION.releaseOwned, () => ({ name: lockOf(0), owner: 'o' })),
   rpc(CoordinationDefinition, COORDINATION.proclaim, () => ({ attempt: 'attempt-2', token: 1n })),
   rpc(CoordinationDefinition, COORDINATION.force, () => ({ name: lockOf(0), token: 1n })),
   rpc(CoordinationDefinition, COORDINATION.describe, (draw) => ({ order: draw.pick(0, 1, 2), limit: draw.pick(0, 2) })),

@@ -30,6 +30,8 @@ const VALUES: { readonly [K in Kind]: (draw: Draw) => Extract<Asked, { $case: K 
   grantAcquire: acquire,
   grantRelease: () => GrantReleaseRequest.fromPartial({ attempt: 'attempt-3' }),
   grantProclaim: () => GrantProclaimRequest.fromPartial({ attempt: 'attempt-2', token: 1n }),
+  grantExtend: () => ({ name: lockOf(0), owner: 'o', durationMs: 1 }),
+  grantReleaseOwned: () => ({ name: lockOf(0), owner: 'o' }),
   grantAwait: () => ({
     attempt: 'attempt-4',
     name: lockOf(0),

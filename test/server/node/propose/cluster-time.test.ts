@@ -8,7 +8,8 @@ import type { ProposeResult } from '../../../../server/raft/raft.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../../server/state/session/session-limits.js';
 import type { ClusterTimeCommand, Command } from '../../../../server/state/model/command.js';
-import { sessionOpen } from '../../state/commands.js';
+import { grant, sessionOpen } from '../../state/commands.js';
+import { acquire } from '../../state/grant-commands.js';
 
 class ClusterTimeFixture {
   readonly machine = StateMachine.create({ members: [] });
@@ -143,5 +144,44 @@ describe('ClusterTime (the replicated clock)', () => {
     time.tick(1000);
     time.tick(1100);
     expect(proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: 70_000 }]);
+  });
+});
+
+describe('ClusterTime with an expiring lock', () => {
+  const expiring = (name: string, durationMs: number) =>
+    acquire(name, 0n, { names: [name], owner: name, durationMs, mayWait: false });
+
+  it('advances every second', () => {
+    const fixture = new ClusterTimeFixture(0);
+    fixture.machine.apply(expiring('a', 60_000), 3);
+    for (let now = 0; now <= 3_500; now += 10) {
+      fixture.time.tick(now);
+      fixture.apply();
+    }
+    expect(fixture.proposed.map(({ ms }) => ms)).toEqual([0, 10, 1_010, 2_010, 3_010]);
+  });
+
+  it('loses no fractions of a millisecond if it advances at every tick', () => {
+    const fixture = new ClusterTimeFixture(0);
+    for (let tick = 0; tick <= 1_000; tick += 1) {
+      fixture.machine.apply(expiring(`n${tick}`, 100), 3);
+      fixture.time.tick(tick * 10.75);
+      fixture.apply();
+    }
+    expect(fixture.timeMs).toBe(10_750);
+  });
+
+  it('does not shorten a lock-delay by such a fraction', () => {
+    const fixture = new ClusterTimeFixture(0);
+    const { machine } = fixture;
+    for (const command of [grant(1n), acquire('lost', 1n, { lockDelayMs: 100 }), expiring('a', 60_000)])
+      machine.apply(command, 3);
+    machine.apply({ kind: 'grantForce', name: 'n', token: 1 }, 3);
+    const isBlocked = [0, 10.75, 110.5, 110.75].map((now) => {
+      fixture.time.tick(now);
+      fixture.apply();
+      return machine.grants.queue('n') !== undefined;
+    });
+    expect(isBlocked).toEqual([true, true, true, false]);
   });
 });

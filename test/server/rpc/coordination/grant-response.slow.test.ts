@@ -27,7 +27,9 @@ function queue(holders: number, waiters: number): QueueReply {
 }
 
 const waitsOf = (...queues: readonly QueueReply[]) => {
-  const { waits, moreWaits } = GrantDescribeResponse.decode(encodeDescribe({ header, queues, more: false, timeMs: 0 }));
+  const { waits, moreWaits } = GrantDescribeResponse.decode(
+    encodeDescribe({ header, queues, more: false, time: { timeMs: 0, estimatedMs: 0 } }),
+  );
   return { count: waits.length, moreWaits, first: waits[0] };
 };
 

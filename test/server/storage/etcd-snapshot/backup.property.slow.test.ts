@@ -120,6 +120,7 @@ function drawCommand(machine: StateMachine, random: Random, level: number, attem
     acquire(attempt, lease, { names: [name], mayWait: false, lockDelayMs: random.below(2) * 60_000 }),
     acquire(attempt, lease, { names: lockNames(20, 'm'), mayWait: false }),
     release(holder),
+    { kind: 'grantExtend', name, owner: 'o', durationMs: 60_000 },
   ];
   const allowed = commands.filter((command) => levelOf(command) <= level);
   return allowed[random.below(allowed.length)] ?? expect.unreachable();

@@ -85,8 +85,8 @@ export class GrantWaits implements GrantMember {
   header(): Header {
     return this.#deps.grants.header();
   }
-  get timeMs(): number {
-    return this.#deps.grants.timeMs;
+  get time(): GrantMember['time'] {
+    return this.#deps.grants.time;
   }
 
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {

@@ -121,7 +121,7 @@ export class ServedGrants {
   async describe(limit: number, options: RequestOptions): Promise<QueuesReply> {
     const request = GrantDescribeRequest.encode(GrantDescribeRequest.fromPartial({ limit })).finish();
     const { header, queues, more } = GrantDescribeResponse.decode(await this.#call('Describe', request, options));
-    return { header: headerFrom(header), queues: queues.map(queueFrom), more, timeMs: 0 };
+    return { header: headerFrom(header), queues: queues.map(queueFrom), more, time: { timeMs: 0, estimatedMs: 0 } };
   }
 
   /** Opens an Observe stream, resolves with its first response and cancels it. */
