@@ -51,6 +51,8 @@ import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
 import { type LeaseDeps, Leases } from './api/lease.js';
 import { WorkSet } from './recipes/work-sets/work-set.js';
+import { OwnedLocks } from './recipes/locks/owned-locks.js';
+import { defineOwnedLocks } from './owned-lock.js';
 import { defineWorkSets } from './work-set.js';
 import { defineLiveness } from './api/liveness.js';
 import { pause } from './calls/waiting.js';
@@ -171,10 +173,16 @@ export class Client implements AsyncDisposable {
     this.kv = new Kv(kvDeps);
     this.lease = new Leases(deps);
     this.#pool = new LeasePool(this.lease, deps, innerTimeoutMs(deps));
+    const ownedLocks = new OwnedLocks(deps);
+    defineOwnedLocks(this, {
+      extend: (name, options) => ownedLocks.extend(this.#nameOf('mutex', name), options),
+      release: (name, options) => ownedLocks.release(this.#nameOf('mutex', name), options),
+    });
     this.#grants = {
       ...deps,
       pool: this.#pool,
       order: new RequestOrder(deps.clock),
+      ownedLocks,
       cachedLocks: { count: 0 },
       backgroundReleases: new BackgroundReleases({ ...deps, tasks: this.#tasks }),
       crowds: new CrowdLimits(deps.clock),

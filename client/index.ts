@@ -114,6 +114,8 @@ export type { Mirror, MirrorChange, MirrorOptions } from './recipes/data/mirror.
 export type { OnceFunction, OnceOptions } from './recipes/data/once.js';
 export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/data/rate-limiter.js';
 export type { Transaction, TransactOptions } from './recipes/data/transact.js';
+export type { ExpiryOptions } from './recipes/locks/expiry-options.js';
+export type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/owned-locks.js';
 export type { Mutex, MutexOptions } from './recipes/locks/mutex.js';
 export type { LockCallback, RunOptions, TryRunResult } from './recipes/locks/run-under.js';
 export type { RwLock, RwMode } from './recipes/locks/rw-lock.js';
@@ -173,6 +175,7 @@ export type { Instance, InstanceList, Registry } from './recipes/registry/regist
 export type { WorkerOptions } from './recipes/runtime/worker.js';
 export type { DisconnectOptions } from './core/disconnect-options.js';
 export type { OutageOptions } from './core/outage-options.js';
+export { extendLock, releaseLock } from './owned-lock.js';
 export { workSet } from './work-set.js';
 export type { ItemStatus } from './recipes/work-sets/item-status.js';
 export type { WorkItem, WorkSet, WorkSetOptions, WorkSetRunOptions } from './recipes/work-sets/work-set.js';

@@ -181,7 +181,7 @@ export class MemberHost implements TestMember {
       applying: () => undefined,
       renewed: () => undefined,
       applied: ({ kind }, { grantNames }) => {
-        const isRelease = kind === 'grantRelease' || kind === 'txn';
+        const isRelease = kind === 'grantRelease' || kind === 'grantReleaseOwned' || kind === 'txn';
         if (grantNames !== undefined) timeline.locksChanged(node.machine, grantNames, isRelease);
       },
     };

@@ -45,6 +45,8 @@ const REQUEST_NAMES: Readonly<Partial<Record<RequestCase, string>>> = {
   leaseRevoke: 'lease revocation',
   grantAcquire: 'lock request',
   grantRelease: 'lock release',
+  grantExtend: 'lock extension',
+  grantReleaseOwned: 'lock release',
   grantProclaim: 'proclamation',
 };
 

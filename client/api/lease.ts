@@ -67,9 +67,12 @@ export interface LeaseDeps extends OptionPolicy, RevokerDeps, FailureSource {
   readonly state: () => ClientState;
 }
 
-interface LeaseArgs {
-  readonly deps: LeaseDeps;
-  readonly revoker: LeaseRevoker;
+/** @internal @hidden */
+export interface LeaseArgs {
+  readonly deps: Omit<LeaseDeps, 'leaseKeeper' | 'onLeaseEvent'> & {
+    readonly leaseKeeper: Pick<Keeper, 'verify' | 'release'>;
+  };
+  readonly revoker: Pick<LeaseRevoker, 'revoke' | 'giveUp'>;
   readonly kept: HeldLease;
   readonly revision: Revision;
   readonly reconnectMs: number | undefined;

@@ -50,7 +50,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     freshness: Buffer | undefined,
     resolve: (response: unknown) => void,
     reject: (error: QuorateError) => void,
-    field = requestFields[request.kind],
+    field = requestFields[request.variant ?? request.kind],
   ) {
     super();
     this.isWrite = request.isWrite;

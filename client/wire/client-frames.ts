@@ -4,7 +4,7 @@
  */
 import { ClientFrame } from '@quorate/proto/quorate/v1/session.js';
 import { varintLength } from './byte-writer.js';
-import type { Request, RequestKind } from './request.js';
+import type { Request, RequestKind, RequestVariant } from './request.js';
 import { bufferFrom } from './bytes.js';
 
 const PROTOCOL_VERSION = 1;
@@ -12,7 +12,9 @@ const PROTOCOL_VERSION = 1;
 const TRACEPARENT_FIELD = 20;
 
 /** The field number of each request kind in the `Request.request` oneof. */
-export const requestFields: Readonly<Record<RequestKind | 'void' | 'cancel' | 'keepSession' | 'keepLease', number>> = {
+export const requestFields: Readonly<
+  Record<RequestKind | RequestVariant | 'void' | 'cancel' | 'keepSession' | 'keepLease', number>
+> = {
   range: 4,
   put: 5,
   deleteRange: 6,
@@ -29,6 +31,8 @@ export const requestFields: Readonly<Record<RequestKind | 'void' | 'cancel' | 'k
   grantRelease: 17,
   grantProclaim: 18,
   grantAwait: 19,
+  grantExtend: 21,
+  grantReleaseOwned: 22,
 };
 
 /** A session request that is ready to be encoded into a frame. */

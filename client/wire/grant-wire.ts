@@ -5,9 +5,11 @@ import {
   GrantAwaitRequest,
   GrantAwaitResponse,
   GrantEvent,
+  GrantExtendRequest,
   GrantMode,
   GrantNotice,
   GrantProclaimRequest,
+  GrantReleaseOwnedRequest,
   GrantReleaseRequest,
   GrantReleaseResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
@@ -38,7 +40,8 @@ export type PendingNotice = Promise<Notice | undefined>;
 export interface AcquireFields {
   readonly attempt: string;
   readonly names: readonly Buffer[];
-  readonly lease: LeaseId;
+  /** Undefined only for a request for an expiring lock that does not wait. */
+  readonly lease: LeaseId | undefined;
   readonly mode: 'exclusive' | 'shared';
   readonly weight: number;
   readonly capacity: number;
@@ -51,6 +54,7 @@ export interface AcquireFields {
   readonly mayWait: boolean;
   /** Evicts the holders of an exclusive lock, and goes ahead of its waiters. */
   readonly steal?: boolean | undefined;
+  readonly expiry?: { readonly owner: string; readonly durationMs: number } | undefined;
   /** The keys whose entries the member sends with the grant, including the namespace. */
   readonly read?: Buffer[] | undefined;
 }
@@ -78,9 +82,10 @@ export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNot
   const message: GrantAcquireRequest = {
     attempt: fields.attempt,
     names: [...fields.names],
-    owner: '',
-    lease: leaseIdNumber(fields.lease),
-    mode: fields.steal === true ? GrantMode.STEAL : MODES[fields.mode],
+    owner: fields.expiry?.owner ?? '',
+    lease: fields.lease === undefined ? 0n : leaseIdNumber(fields.lease),
+    mode: modeOf(fields),
+    durationMs: fields.expiry?.durationMs,
     weight: fields.weight,
     capacity: fields.capacity,
     priority: fields.priority,
@@ -115,6 +120,11 @@ export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNot
       };
     },
   };
+}
+
+function modeOf({ steal, expiry, mode }: AcquireFields): GrantMode {
+  if (steal === true) return GrantMode.STEAL;
+  return expiry === undefined ? MODES[mode] : GrantMode.EXPIRING;
 }
 
 export interface AwaitResponse extends Omit<AcquireResponse, 'place'> {
@@ -209,6 +219,28 @@ export function grantRelease(
     kind: 'grantRelease',
     isWrite: true,
     body: encoded(GrantReleaseRequest, { attempt, to, ...flags }),
+    decode: (reader) => readResponse(GrantReleaseResponse, reader).released,
+  };
+}
+
+/** Restarts the duration of an expiring lock. The result is the holder's token, or 0 if `owner` does not hold the lock. */
+export function grantExtend(name: Buffer, owner: string, durationMs: number): Request<number> {
+  return {
+    kind: 'grantAcquire',
+    variant: 'grantExtend',
+    isWrite: true,
+    body: encoded(GrantExtendRequest, { name, owner, durationMs }),
+    decode: (reader) => Number(readResponse(GrantAcquireResponse, reader).token),
+  };
+}
+
+/** Releases an expiring lock. The result is false if `owner` does not hold it. */
+export function grantReleaseOwned(name: Buffer, owner: string): Request<boolean> {
+  return {
+    kind: 'grantRelease',
+    variant: 'grantReleaseOwned',
+    isWrite: true,
+    body: encoded(GrantReleaseOwnedRequest, { name, owner }),
     decode: (reader) => readResponse(GrantReleaseResponse, reader).released,
   };
 }

@@ -34,6 +34,8 @@ export type RequestKind =
   | 'grantProclaim'
   | 'grantAwait';
 
+export type RequestVariant = 'grantExtend' | 'grantReleaseOwned';
+
 /** Tracing data about a request. The client fills it in before the call's promise settles. */
 export interface CallTrace {
   /** How many times the request was sent. */
@@ -49,6 +51,8 @@ export interface CallTrace {
 /** An encoded request, with the function that decodes its response. */
 export interface Request<Result> {
   readonly kind: RequestKind;
+  /** The session request, if it is not that of `kind`. Released programs may list all kinds, so none can be added. */
+  readonly variant?: RequestVariant;
   /** Whether the request can change state, so that a retry without deduplication could apply it twice. */
   readonly isWrite: boolean;
   /** The consistency level of a range request. Undefined for other requests. */

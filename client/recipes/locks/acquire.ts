@@ -16,7 +16,7 @@ import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError, isUnavailable, messageOf, QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
@@ -36,9 +36,11 @@ import type { BackgroundReleases } from './background-releases.js';
 import type { CrowdLimits } from './crowd-limits.js';
 import { waitInCrowd, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
+import { isDuration } from './expiry-options.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
 import { isTimeout, queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
+import { throwAsUnsupported } from './unsupported-mode.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
@@ -110,11 +112,13 @@ export interface AcquireOptions extends DisconnectOptions, OutageOptions {
 /** What to acquire. Only a semaphore sets `weight` (default: 1) and `capacity`, and only an election sets `value`. */
 export interface GrantSpec
   extends AcquireHooks,
-    Pick<AcquireFields, 'names' | 'mode' | 'steal'>,
+    Pick<AcquireFields, 'names' | 'mode' | 'steal' | 'expiry'>,
     Partial<Pick<AcquireFields, 'weight' | 'capacity' | 'value'>> {
   readonly target: GrantKind;
   /** Orders the request after the client's earlier requests for the same lock. */
   readonly turn?: Turn;
+  /** @internal @hidden Replaces the attempts under a lease, for an expiring lock. */
+  readonly attempts?: (call: AcquireCall, terms: LeaseTerms) => Promise<Grant | null>;
   /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
   readonly keep?: (grant: GrantArgs, options: AcquireOptions) => boolean;
 }
@@ -183,7 +187,7 @@ export function tryGrant(
       const call = { spec, mayWait, options, keys, signal, deadlineAt, tracer, leave };
       const acquiring =
         lease === undefined
-          ? attemptWithPool(deps, call, terms)
+          ? (spec.attempts?.(call, terms) ?? attemptWithPool(deps, call, terms))
           : attemptOnce(deps, newAttempt(deps, call), { lease, isRetired: false, end: () => undefined });
       acquiring.catch(leave);
       return acquiring;
@@ -203,7 +207,7 @@ function surplusRefusal(deps: GrantDeps, spec: GrantSpec, options: AcquireOption
 
 /** Reports the options that would have no effect. */
 export function checkAcquireOptions(policy: OptionPolicy, target: GrantKind, options: AcquireOptions): void {
-  checkOptions(policy, `the ${target}`, options, ACQUIRE_OPTIONS);
+  checkOptions(policy, `the ${target}`, options, ACQUIRE_OPTIONS, isDuration);
   if (options.lease !== undefined && options.ttl !== undefined)
     warnOrThrow(
       policy,
@@ -223,7 +227,7 @@ async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>)
   }
 }
 
-interface AcquireCall {
+export interface AcquireCall {
   readonly spec: GrantSpec;
   readonly mayWait: boolean;
   readonly options: AcquireOptions;
@@ -236,7 +240,7 @@ interface AcquireCall {
 }
 
 /** One acquire request of a call, with the client's state from before the request was sent. */
-interface Attempt extends AcquireCall {
+export interface Attempt extends AcquireCall {
   readonly id: string;
   readonly unknownOutcomes: number;
   readonly checkToken: (token: number) => void;
@@ -245,7 +249,7 @@ interface Attempt extends AcquireCall {
   hasTimedOutInCrowd?: boolean;
 }
 
-function newAttempt({ random, caller, tokenMonitor }: GrantDeps, call: AcquireCall): Attempt {
+export function newAttempt({ random, caller, tokenMonitor }: GrantDeps, call: AcquireCall): Attempt {
   const id = tracedAttempt(randomId(random, ATTEMPT_WORDS), call.tracer?.traceparent ?? '');
   const { unknownOutcomes } = caller.writes;
   return { id, unknownOutcomes, checkToken: tokenMonitor.expectGrant(), mayExist: false, ...call };
@@ -352,7 +356,7 @@ async function attemptOnce(
 }
 
 /** Members count the waiters that time out, to find overloaded and blocked locks. */
-function withdrawalOf({ hasTimedOutInCrowd }: Attempt, error: unknown): ReleaseFlags | undefined {
+export function withdrawalOf({ hasTimedOutInCrowd }: Attempt, error: unknown): ReleaseFlags | undefined {
   if (hasTimedOutInCrowd === true) return { timedOut: true };
   return isTimeout(error) ? undefined : { canceled: true };
 }
@@ -381,18 +385,18 @@ async function confirm(
   }
 }
 
-interface Granted {
+export interface Granted {
   readonly response: Omit<AcquireResponse, 'place' | 'holder'>;
   readonly hasWaited: boolean;
 }
 
 /** Sends the acquire request and waits for the lock. Returns undefined if it is held and waiting is not allowed. */
-async function queued(
+export async function queued(
   deps: GrantDeps,
   attempt: Attempt,
-  lease: Lease,
+  lease: Lease | undefined,
   signal: AbortSignal,
-  early: EarlyAcquire<Attempt> | undefined,
+  early?: EarlyAcquire<Attempt>,
 ): Promise<Granted | undefined> {
   const { caller, clock } = deps;
   const { id, spec, tracer, deadlineAt } = attempt;
@@ -401,8 +405,8 @@ async function queued(
   if (spec.turn?.isNext() === false) clock.defer(() => hasTurn || attempt.leave());
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
   hasTurn = true;
-  if (lease.isInGrace) await lease.whenDecided({ signal, timeout: Math.max(1, deadlineAt - clock.now()) });
-  lease.assertAlive();
+  if (lease?.isInGrace === true) await lease.whenDecided({ signal, timeout: Math.max(1, deadlineAt - clock.now()) });
+  lease?.assertAlive();
   const sentAt = clock.now();
   const retryIf = (error: QuorateError): boolean => {
     attempt.mayExist ||= error.outcome !== 'notApplied';
@@ -412,10 +416,11 @@ async function queued(
     deps,
     { signal, timeout: deadlineAt - clock.now(), retryIf },
     // A request in a variable would keep its block of the Buffer pool for the whole wait.
-    (options) => early?.receive(options) ?? caller.call(acquireRequest(deps, attempt, lease.id), options),
+    (options) => early?.receive(options) ?? caller.call(acquireRequest(deps, attempt, lease?.id), options),
   );
   spec.turn?.pass();
-  const place = await (spec.steal === true ? sent.catch(throwAsUnsupportedSteal) : sent);
+  const option = spec.steal === true ? 'steal' : spec.expiry && 'duration';
+  const place = await (option === undefined ? sent : sent.catch(throwAsUnsupported(option)));
   attempt.mayExist = true;
   attempt.leave();
   if (place.place === 0) return undefined;
@@ -452,17 +457,7 @@ async function queued(
   return { response, hasWaited: true };
 }
 
-/** An older member does not know the mode of a steal, and a newer member refuses it while an older one is left. */
-function throwAsUnsupportedSteal(cause: unknown): never {
-  const isUnknownMode = isQuorateError(cause, 'INVALID_GRANT') && cause.detail.includes('mode 2');
-  if (!isUnknownMode && !isQuorateError(cause, 'UNIMPLEMENTED')) throw cause;
-  const detail = isUnknownMode
-    ? 'steal needs release 0.4.0 on every member'
-    : `the cluster cannot use steal yet: ${messageOf(cause)}`;
-  throw new QuorateError('UNSUPPORTED', { detail, cause });
-}
-
-function acquireRequest(deps: GrantDeps, attempt: Attempt, lease: LeaseId): Request<AcquireResponse> {
+function acquireRequest(deps: GrantDeps, attempt: Attempt, lease: LeaseId | undefined): Request<AcquireResponse> {
   const { id, spec, mayWait, options, tracer } = attempt;
   const { instance, notices } = deps;
   const { names, mode, weight = 1, capacity = 0, value = NO_VALUE } = spec;
@@ -486,6 +481,7 @@ function acquireRequest(deps: GrantDeps, attempt: Attempt, lease: LeaseId): Requ
     value,
     mayWait,
     steal: spec.steal,
+    expiry: spec.expiry,
     read: storedKeys(deps, attempt),
   };
   return withSpan(

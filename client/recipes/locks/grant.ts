@@ -57,6 +57,8 @@ export interface GrantArgs {
   readonly startsLater?: boolean;
   /** Whether the request has evicted the former holders. */
   readonly isSteal?: boolean | undefined;
+  /** Set for an expiring lock, whose lease is its local deadline. */
+  readonly owner?: string;
   readonly tracer: GrantTracer | undefined;
   /** Called on release. Returns true if it cached the lock (`keepFor`), and false to release it in the cluster. */
   readonly keep: ((grant: GrantArgs) => boolean) | undefined;
@@ -87,6 +89,8 @@ export class Grant implements AsyncDisposable {
    * increasing fencing tokens.
    */
   readonly slots: readonly number[];
+  /** The owner ID of an expiring lock, for `extendLock` and `releaseLock`. A lock without `duration` has none. */
+  declare readonly owner?: string;
   readonly #args: GrantArgs;
   readonly #serial = nextSerial();
   readonly #watchTimer: Timer;
@@ -121,6 +125,7 @@ export class Grant implements AsyncDisposable {
     this.#args = args;
     this.token = args.token;
     this.slots = args.slots;
+    if (args.owner !== undefined) this.owner = args.owner;
     args.tracer?.granted(args.token);
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     if (args.startsLater !== true) this.start();
@@ -173,7 +178,7 @@ export class Grant implements AsyncDisposable {
     return this.#fate === 'lost' || this.#fate === 'evicted' ? 'lost' : 'released';
   }
 
-  /** How much longer this lock's lease is guaranteed to live without another keepalive; 0 once lost or released. */
+  /** How much longer the lock is guaranteed to last without another keepalive or extension; 0 once lost or released. */
   get remainingMs(): number {
     return this.#isHeld ? this.#lease.remainingMs : 0;
   }
@@ -204,6 +209,7 @@ export class Grant implements AsyncDisposable {
       this.#lease.assertAlive();
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST')) throw error;
+      if (this.#isExpiring && this.#loss !== undefined) throw this.#loss;
       throw this.#asLoss(new QuorateError('GRANT_LOST', { detail: this.#leaseLoss, cause: error }));
     }
   }
@@ -473,8 +479,13 @@ export class Grant implements AsyncDisposable {
     return this.#args.use.lease;
   }
 
+  /** The end of an expiring lock is normal, so it is neither traced nor logged as a loss. */
+  get #isExpiring(): boolean {
+    return this.#args.owner !== undefined;
+  }
+
   get #leaseLoss(): string {
-    return `the lease of the grant has ended: ${this.#lease.endCause}`;
+    return `${this.#isExpiring ? 'the lock' : 'the lease of the grant'} has ended: ${this.#lease.endCause}`;
   }
 
   /** Sets the lock-delay that is due if the lease ends now. It is 0 once the holder has finished. */
@@ -545,7 +556,7 @@ export class Grant implements AsyncDisposable {
     const isLeaseLost = event === 'leaseEnded' && !this.#lease.wasEndedByClient;
     if (fate === 'evicted' || isLeaseLost) this.#asLoss(this.#loss);
     if (cleanup !== undefined) {
-      if (isLost) tracer?.lost(this.#loss);
+      if (isLost && !this.#isExpiring) tracer?.lost(this.#loss);
       else tracer?.released();
       this.#reportOver();
       this.#txn?.resolve();
@@ -596,7 +607,9 @@ export class Grant implements AsyncDisposable {
   #abortSignals(loss: QuorateError, isLogged: boolean): void {
     // To close the client or revoke the lease is a normal way to give up a lock that has no callback.
     const isIntended = this.#onLoss === undefined && this.#lease.wasEndedByClient;
-    if (isLogged) this.#args.deps.logger[isIntended ? 'info' : 'warn'](`lost the lock ${this.label}: ${loss.detail}`);
+    const level = isIntended ? 'info' : 'warn';
+    if (isLogged)
+      this.#args.deps.logger[this.#isExpiring ? 'debug' : level](`lost the lock ${this.label}: ${loss.detail}`);
     // With this outcome, `run` passes the reason on unchanged if its callback throws it.
     const reason = withUnknownOutcome(loss);
     this.#ended.abort(() => reason);

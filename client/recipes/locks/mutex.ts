@@ -2,6 +2,8 @@ import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { checkOptions, type NamesOf, warnIfCallback } from '../../core/option-names.js';
+import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
+import { randomId } from '../../lib/random.js';
 import { trackNested } from '../runtime/nested-locks.js';
 import {
   acquireGrant,
@@ -11,6 +13,15 @@ import {
   tryGrant,
   type GrantSpec,
 } from './acquire.js';
+import { ExpiringAcquire } from './acquire-expiring.js';
+import {
+  checkNoLeaseOptions,
+  checkOwner,
+  durationOf,
+  type ExpiryOptions,
+  isDuration,
+  withoutOwner,
+} from './expiry-options.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
 import { keysToRead } from './grant-values.js';
@@ -36,6 +47,7 @@ export interface MutexOptions {
 }
 
 const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
+const OWNER_WORDS = 4;
 
 /**
  * A distributed exclusive lock on one name, or on several names at once. It is not reentrant. To run a callback under
@@ -64,7 +76,7 @@ export class Mutex {
 
   /** @internal */
   constructor(deps: LockDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
-    checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
+    checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS, isDuration);
     const { keepFor = 0, queue = false } = options;
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
@@ -83,15 +95,23 @@ export class Mutex {
    *
    * Rejects with GRANT_OWNED inside a `run` of the same lock, or if this object already holds or awaits the lock and
    * has no `queue`, unless the client has `waitForOwnLocks`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease`
-   * ends, or with DEADLINE_EXCEEDED or CANCELED.
+   * ends, or with DEADLINE_EXCEEDED or CANCELED. For a lock that expires, see {@link ExpiryOptions}.
    */
-  async acquire(options: AcquireOptions = {}): Promise<Grant> {
+  async acquire(options: AcquireOptions & ExpiryOptions = {}): Promise<Grant> {
+    if (options?.duration !== undefined) return this.#acquireExpiring(acquireGrant, options);
     return this.#acquireWith(acquireGrant, options);
   }
 
   /** Resolves with null instead of waiting if the lock is held or has waiters. Otherwise like {@link Mutex.acquire}. */
-  async tryAcquire(options: AcquireOptions = {}): Promise<Grant | null> {
-    return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
+  async tryAcquire(options: AcquireOptions & ExpiryOptions = {}): Promise<Grant | null> {
+    if (options?.duration === undefined)
+      return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
+    try {
+      return await this.#acquireExpiring(tryGrant, options);
+    } catch (error) {
+      if (isQuorateError(error, 'GRANT_OWNED')) return null;
+      throw error;
+    }
   }
 
   /**
@@ -99,7 +119,7 @@ export class Mutex {
    * precedence over a failed release. Rejects as {@link Mutex.acquire} does, or with GRANT_LOST if the lock was lost
    * meanwhile. An error has the outcome `notApplied` only if `body` never started.
    */
-  run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
+  run<Result>(body: LockCallback<Result>, options: RunOptions & ExpiryOptions = {}): Promise<Result> {
     return (
       this.#refusal(options) ?? runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(own))
     );
@@ -111,7 +131,7 @@ export class Mutex {
    * @example
    * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache(), { timeout: 5_000 });
    */
-  tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
+  tryRun<Result>(body: LockCallback<Result>, options: RunOptions & ExpiryOptions = {}): Promise<TryRunResult<Result>> {
     return (
       this.#refusal(options) ??
       tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(own))
@@ -130,13 +150,13 @@ export class Mutex {
 
   #acquireWith<Result extends Grant | null>(
     acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
-    options: AcquireOptions,
+    options: AcquireOptions & ExpiryOptions,
     hooks?: AcquireHooks,
   ): Promise<Result | Grant> {
     const spec: GrantSpec = { ...this.#spec, ...hooks };
     warnIfCallback(this.#deps, 'the mutex', options);
     // Copy the options, because they are read again later and the caller may mutate them.
-    const copy = { ...options };
+    const copy = options?.owner === undefined ? { ...options } : { ...withoutOwner(this.#deps, options) };
     if (copy.read !== undefined) copy.read = keysToRead(copy.read);
     const take = async (own: AcquireOptions): Promise<Result | Grant> => {
       if (this.#cache === undefined || own.read === undefined)
@@ -155,6 +175,31 @@ export class Mutex {
     }
     assertNotHeld(this.#deps, spec);
     return this.#track(this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy)));
+  }
+
+  /** An expiring lock belongs to its owner ID, so neither this object nor an enclosing callback keeps track of it. */
+  #acquireExpiring<Result extends Grant | null>(
+    acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
+    { duration, owner = randomId(this.#deps.random, OWNER_WORDS), ...options }: AcquireOptions & ExpiryOptions,
+  ): Promise<Result> {
+    const deps = this.#deps;
+    if (this.#cache !== undefined) throw invalidArgument('"duration" cannot be used on a mutex with "keepFor"');
+    checkNoLeaseOptions(options);
+    checkOwner(owner);
+    const expiry = { owner, durationMs: durationOf(deps, duration) };
+    const spec: GrantSpec = {
+      ...this.#spec,
+      expiry,
+      attempts: (call, terms) => new ExpiringAcquire(deps, call, expiry).run(terms),
+    };
+    if (this.#waitsForOwn)
+      return warnOfSelfDeadlock(
+        deps,
+        spec,
+        inCallOrder(deps, spec, (ordered) => acquire(deps, ordered, options)),
+      );
+    assertNotHeld(deps, spec);
+    return acquire(deps, spec, options);
   }
 
   /** A schedule or feed runs independently of the callback that has started it. */

@@ -5,11 +5,14 @@
 import { QuorateError } from '../../core/quorate-error.js';
 import { warnOnce } from '../../lib/logger.js';
 import type { GrantDeps, GrantSpec } from './acquire.js';
+import type { OwnedLocks } from './owned-locks.js';
 import type { RequestOrder } from './request-order.js';
 import { enclosingGrants } from './run-under.js';
 
 export interface LockDeps extends GrantDeps {
   readonly order: RequestOrder;
+  /** @internal @hidden */
+  readonly ownedLocks: OwnedLocks;
   /** See `ConnectOptions.waitForOwnLocks`. */
   readonly waitForOwnLocks?: boolean | undefined;
 }

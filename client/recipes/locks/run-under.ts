@@ -133,7 +133,8 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
     } catch (error) {
       const isLost = isLoss(error) || grant.state === 'lost';
       grant.leave(timeoutMs).catch(() => undefined);
-      if (isLost && lease === undefined) continue;
+      // A duration that is too short would expire again.
+      if (isLost && lease === undefined && grant.owner === undefined) continue;
       throw error;
     }
     grant.start();

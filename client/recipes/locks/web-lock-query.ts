@@ -34,6 +34,10 @@ export interface LockInfo {
   readonly clientId: string;
   /** The fencing token of a holder. A waiter has none. */
   readonly token?: number;
+  /** The owner ID of an expiring lock. */
+  readonly owner?: string;
+  /** The member's estimate of the milliseconds until an expiring lock ends. Only a holder has it. */
+  readonly remainingMs?: number;
 }
 
 /** The result of `client.locks.query`. Both lists are sorted by name, and then in the order of the grants. */
@@ -91,12 +95,14 @@ function checkQuery(deps: WebLockDeps, options: LockQueryOptions): void {
   checkInteger('limit', limit, 1, NAMES_MAX);
 }
 
-function infoOf(name: string, { mode, metadata, token }: GrantEntry): LockInfo {
+function infoOf(name: string, { mode, metadata, token, owner, remainingMs }: GrantEntry): LockInfo {
   return {
     name,
     mode: mode === GrantMode.SHARED ? 'shared' : 'exclusive',
     clientId: metadata.toString(),
     ...(token > 0n && { token: Number(token) }),
+    ...(remainingMs !== undefined && { owner }),
+    ...(remainingMs !== undefined && token > 0n && { remainingMs }),
   };
 }
 

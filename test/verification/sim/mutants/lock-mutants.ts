@@ -246,7 +246,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       {
         file: RUN,
-        find: 'if (isLost && lease === undefined) continue;',
+        find: 'if (isLost && lease === undefined && grant.owner === undefined) continue;',
         replace: 'if (isLost && lease === null) continue;',
       },
     ],

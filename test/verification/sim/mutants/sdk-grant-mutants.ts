@@ -185,11 +185,11 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: 'early?.receive(options) ?? caller.call(acquireRequest(deps, attempt, lease.id), options),\n',
+        find: 'early?.receive(options) ?? caller.call(acquireRequest(deps, attempt, lease?.id), options),\n',
         replace:
-          'caller.call(acquireRequest(deps, attempt, lease.id), { signal, timeout: 2_000 }).catch(() => {\n' +
+          'caller.call(acquireRequest(deps, attempt, lease?.id), { signal, timeout: 2_000 }).catch(() => {\n' +
           '      Object.assign(attempt, { id: randomId(deps.random, ATTEMPT_WORDS) });\n' +
-          '      return caller.call(acquireRequest(deps, attempt, lease.id), options);\n' +
+          '      return caller.call(acquireRequest(deps, attempt, lease?.id), options);\n' +
           '    }),\n',
       },
       { file: ACQUIRE, find: '{ attempt: id, name,', replace: '{ attempt: attempt.id, name,' },

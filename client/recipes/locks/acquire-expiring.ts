@@ -1,0 +1,141 @@
+/**
+ * Acquires an expiring lock. A request needs a lease only to wait, so no lease removes a request that has been granted.
+ * The client must release each request that it gives up, and does so before its next one, which has the same owner.
+ */
+import type { CallOptions } from '../../calls/caller.js';
+import { retryLoop } from '../../calls/retry-loop.js';
+import { momentOf } from '../../core/lease-deadline.js';
+import type { LeaseTerms } from '../../core/lease-terms.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { grantExtend, grantRelease, type ReleaseFlags } from '../../wire/grant-wire.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
+import { isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
+import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
+import {
+  type AcquireCall,
+  type Attempt,
+  type Granted,
+  newAttempt,
+  queued,
+  STARTS_LATER,
+  withdrawalOf,
+} from './acquire.js';
+import { ExpiringGrant } from './expiring-grant.js';
+import type { Grant } from './grant.js';
+import { readValues } from './grant-values.js';
+import { LockDuration, remainingMsOf, type Validity } from './lock-duration.js';
+import type { LockDeps } from './own-locks.js';
+import { LockLeaseUse } from './release.js';
+
+/** How long the client tries to release a request that it has given up. After that, only its duration ends the lock. */
+const ABANDONED_RELEASE_MS = 60_000;
+/** A call fails after this many grants that had expired before the client could use them. */
+const LATE_GRANTS_MAX = 3;
+
+export class ExpiringAcquire {
+  readonly #deps: LockDeps;
+  readonly #call: AcquireCall;
+  readonly #owner: string;
+  readonly #durationMs: number;
+  /** The ID of an earlier request of this call, which the cluster may still have. */
+  #abandoned: string | undefined;
+
+  constructor(deps: LockDeps, call: AcquireCall, expiry: { readonly owner: string; readonly durationMs: number }) {
+    this.#deps = deps;
+    this.#call = call;
+    this.#owner = expiry.owner;
+    this.#durationMs = expiry.durationMs;
+  }
+
+  async run(terms: LeaseTerms): Promise<Grant | null> {
+    const deps = this.#deps;
+    const { mayWait, spec } = this.#call;
+    for (let count = 0; count < LATE_GRANTS_MAX; count += 1) {
+      const grant = await (mayWait
+        ? underSharedLease(deps, { terms, nameCount: spec.names.length, ...this.#left() }, (use) => this.#attempt(use))
+        : retryLoop(deps, { retryIf: isLoss, ...this.#left() }, () => this.#attempt(undefined)));
+      if (grant !== 'late') return grant;
+    }
+    const detail = `the duration of ${this.#durationMs} ms had passed ${LATE_GRANTS_MAX} times when the grant arrived`;
+    throw new QuorateError('GRANT_LOST', { detail, outcome: 'notApplied' });
+  }
+
+  async #attempt(leaseUse: LeaseUse | undefined): Promise<Grant | null | 'late'> {
+    const deps = this.#deps;
+    const attempt = newAttempt(deps, this.#call);
+    const use = leaseUse && new LockLeaseUse(leaseUse, attempt.id);
+    try {
+      if (this.#abandoned !== undefined) await this.#release(this.#abandoned, this.#left());
+      this.#abandoned = undefined;
+      const sent = momentOf(deps.clock);
+      const send = (signal: AbortSignal): Promise<Granted | undefined> => queued(deps, attempt, use?.lease, signal);
+      const granted = await (use === undefined ? send(attempt.signal) : underLease(use.lease, attempt.signal, send));
+      const grant = granted === undefined ? null : await this.#take(attempt, granted, sent);
+      if (grant === 'late') this.#abandon(attempt, use, undefined);
+      else use?.end(true);
+      return grant;
+    } catch (error) {
+      if (isQuorateError(error, 'LEASE_NOT_FOUND')) use?.end(false);
+      else if (attempt.mayExist) this.#abandon(attempt, use, withdrawalOf(attempt, error));
+      else use?.end(true);
+      this.#call.spec.turn?.rejoin();
+      if (!isQuorateError(error, 'LEASE_NOT_FOUND') && !isQuorateError(error, 'LEASE_LOST')) throw error;
+      // A closing client ends its leases, and no new lease would follow.
+      deps.tasks.assertMayStart();
+      throw new QuorateError('LEASE_LOST', { detail: 'the lease of the waiting request has ended', cause: error });
+    }
+  }
+
+  /** Returns the handle of a granted request, unless its duration may have passed. */
+  async #take(attempt: Attempt, { response, hasWaited }: Granted, sent: Validity['sent']): Promise<Grant | 'late'> {
+    const deps = this.#deps;
+    const { spec, options, keys, tracer } = attempt;
+    const { token, slots, change, entries } = response;
+    const values =
+      entries !== undefined || keys.length === 0
+        ? { keys, entries: entries ?? [] }
+        : await readValues(deps, keys, this.#left());
+    const first = { sent, durationMs: this.#durationMs };
+    // The client knows only that the duration has started after its request. An extension gives it a recent start.
+    const isStale = hasWaited || remainingMsOf(first, momentOf(deps.clock)) < this.#durationMs / 2;
+    const validity = isStale ? await this.#restart(token) : first;
+    if (validity === undefined || remainingMsOf(validity, momentOf(deps.clock)) <= 0) return 'late';
+    attempt.checkToken(token);
+    const { names } = spec;
+    const duration = new LockDuration(deps, validity);
+    deps.ownedLocks.add(names, this.#owner, { token, duration });
+    const held = { deps, names, attempt: attempt.id, token, slots, change, values, tracer, owner: this.#owner };
+    const delay = { lockDelay: options.lockDelay ?? 0, startsLater: STARTS_LATER in options };
+    return new ExpiringGrant({ ...held, ...delay }, duration);
+  }
+
+  /** Restarts the duration. Returns undefined if the holder with `token` no longer has the lock. */
+  async #restart(token: number): Promise<Validity | undefined> {
+    const { caller, clock } = this.#deps;
+    const request = grantExtend(this.#call.spec.names[0] as Buffer, this.#owner, this.#durationMs);
+    return withRetries(this.#deps, { ...this.#left(), retryIf: isUnavailableOrBusy }, async (options) => {
+      const sent = momentOf(clock);
+      return (await caller.call(request, options)) === token ? { sent, durationMs: this.#durationMs } : undefined;
+    });
+  }
+
+  /** Releases a request in the background. If that fails, the lease is retired, which removes a request that still waits. */
+  #abandon({ id }: Attempt, use: LeaseUse | undefined, flags: ReleaseFlags | undefined): void {
+    this.#abandoned = id;
+    this.#release(id, { timeout: ABANDONED_RELEASE_MS }, flags).then(
+      () => use?.end(true),
+      () => use?.end(false),
+    );
+  }
+
+  #release(id: string, options: CallOptions, flags?: ReleaseFlags): Promise<boolean> {
+    return withRetries(this.#deps, { ...options, retryIf: isUnavailableOrBusy }, (own) =>
+      this.#deps.caller.call(grantRelease(id, '', flags), own),
+    );
+  }
+
+  #left(): { readonly timeout: number; readonly signal: AbortSignal } {
+    const { deadlineAt, signal } = this.#call;
+    return { timeout: deadlineAt - this.#deps.clock.now(), signal };
+  }
+}
