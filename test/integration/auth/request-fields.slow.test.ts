@@ -107,7 +107,7 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'GrantAwaitRequest.read': 'It needs a subscription: see grant-values.slow.test.ts in test/client.',
   'LeaseRevoke: LeaseRevokeRequest.forced': 'Outside a session, every revocation is forced.',
   'LeaseRevoke: LeaseRevokeRequest.lost': 'Outside a session, every revocation counts as a loss.',
-  'LeaseRevoke: LeaseRevokeRequest.blocked': 'Outside a session, the member ignores it.',
+  'LeaseRevokeRequest.blocked': NEEDS_MONITOR,
   'Release: GrantReleaseRequest.timed_out': 'Outside a session, the member ignores it.',
   'Release: GrantReleaseRequest.if_surplus': 'Outside a session, the member always releases.',
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',
