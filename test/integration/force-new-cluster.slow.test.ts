@@ -10,6 +10,7 @@ import { MemoryIdentityFile, readIdentity } from '../../server/storage/data-dir/
 import { EngineError } from '../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
+import { clusterTime } from '../server/state/commands.js';
 import { acquire } from '../server/state/grant-commands.js';
 import { hard, MEMBER, openStore, SYNC } from '../server/storage/member-kit.js';
 
@@ -28,7 +29,7 @@ const UNAPPLIED: readonly Entry[] = [
 ];
 
 /** Creates a member with an unapplied log. The returned function cuts its power, and loads it again. */
-async function createMember() {
+async function createMember(entries = UNAPPLIED) {
   const identityFile = new MemoryIdentityFile();
   let disk = new MemoryDisk();
   const restart = async (keepUnsynced = 0) => {
@@ -42,7 +43,7 @@ async function createMember() {
     const force = (nowMs = NOW_MS) => forceNewCluster({ ...deps, nowMs, findLivePeer: async () => undefined });
     return { disk, store, loaded, machine, force };
   };
-  await (await restart()).store.save({ hardState: hard(1, 1), entries: UNAPPLIED }, SYNC);
+  await (await restart()).store.save({ hardState: hard(1, 1), entries }, SYNC);
   return restart;
 }
 
@@ -53,6 +54,20 @@ describe('--force-new-cluster', () => {
     const { machine } = await restart();
     expect(machine.members().map(({ id }) => id)).toEqual([MEMBER]);
     expect(machine.removedMembers).toContain(9n);
+  });
+
+  it('restarts the duration of an expiring lock, because an extension may be lost', async () => {
+    const lock = acquire('a', 0n, { owner: 'checkout', durationMs: 5_000, mayWait: false });
+    const commands = [lock, ...[0, 0, 4_900].map((ms) => clusterTime(1, ms))];
+    const restart = await createMember(
+      commands.map((command, at) => ({ kind: 'normal', index: at + 1, term: 1, data: encoded(command) })),
+    );
+    await (await restart()).force();
+    const { machine } = await restart();
+    for (const ms of [4_900, 4_900, 9_900]) machine.apply(clusterTime(2, ms), 2);
+    expect(machine.grants.find('a')).toMatchObject({ owner: 'checkout', token: 1 });
+    machine.apply(clusterTime(2, 9_901), 2);
+    expect(machine.grants.size).toBe(0);
   });
 
   it('raises the fencing tokens even if the clock shows 1970', async () => {

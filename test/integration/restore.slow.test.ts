@@ -5,7 +5,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { connect, type PutResult } from '../../client/index.js';
+import { connect, type PutResult, releaseLock } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
@@ -82,6 +82,24 @@ describe('a cluster restored from a backup', () => {
     expect(text((await client.kv.get('k', { consistency: { revision: first.revision } }))?.value)).toBe('one');
     expect((await client.kv.put('new', 'x')).revision).toBe(first.revision + 2);
     await client.close();
+  });
+
+  it('keeps an expiring lock until its owner releases it', async () => {
+    const former = await start('expiring');
+    const client = await connect(former);
+    const { token } = await client.mutex('order').acquire({ duration: 3_600_000, owner: 'checkout' });
+    const file = join(folder, 'expiring.db');
+    await writeFile(file, await backUp(former));
+    await client.close();
+    await former.stop();
+    const { out } = await runRestore(file, '--data-dir', join(folder, 'expiring-restored'));
+    expect(out).toContain('Holders of expiring locks can work for their duration, which is up to 3600 s in the backup');
+
+    const next = await connect(await start('expiring-restored'));
+    expect(await next.mutex('order').tryAcquire()).toBeNull();
+    expect(await releaseLock(next, 'order', { owner: 'checkout' })).toBe(true);
+    expect((await next.mutex('order').acquire()).token).toBeGreaterThan(token + 1_000_000_000);
+    await next.close();
   });
 
   it('continues counters and sequential keys from their saved values, and expires keys with a TTL', async () => {

@@ -4,7 +4,9 @@
  */
 import { formatId } from '#common/format.js';
 import { assert } from '#common/assert.js';
+import type { Owner } from '../../lib/owners.js';
 import type { AuthRecord } from '../../state/model/auth-records.js';
+import { isExpiring } from '../../state/model/grant-entry.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { SessionRecord } from '../../state/session/session-table.js';
 import { stateRange } from '../codec/keys.js';
@@ -17,7 +19,7 @@ import type { LeafElement } from './bolt-page.js';
 import type { BoltReader } from './bolt-reader.js';
 import { leaseElement, number64, packedElement, revisionKey, roleElement } from './etcd-records.js';
 import { settingElement, userElement } from './etcd-records.js';
-import { appliedElement, OWN_BUCKET, ownElement } from './own-state.js';
+import { appliedElement, OWN_BUCKET, ownElement, userIdElement } from './own-state.js';
 
 const SLICE_RECORDS = 512;
 /** The key of the cluster ID in the `meta` bucket. Its value is text, because older releases read 8 bytes as an integer. */
@@ -116,18 +118,31 @@ async function* slicesOf(records: StateScan, clusterId: bigint, isSizingPass: bo
   yield* slices('lease', () => records.nextLeases(SLICE_RECORDS), leaseElement);
   yield [OWN_BUCKET, [appliedElement(records.applied)]];
   yield* ownSlices(() => records.nextSessions(SLICE_RECORDS));
-  yield* ownSlices(() => records.nextGrants(SLICE_RECORDS));
+  const accounts = new Set<Owner>();
+  yield* ownSlices(async () => {
+    const grants = await records.nextGrants(SLICE_RECORDS);
+    for (const each of grants) if (each.kind === 'putGrant' && isExpiring(each.entry)) accounts.add(each.entry.account);
+    return grants;
+  });
   const auth: AuthRecord[] = [];
   for (;;) {
     const more = await records.nextAuth(SLICE_RECORDS);
     if (more.length === 0) break;
     auth.push(...more);
   }
+  const users = auth.flatMap((each) => (each.kind === 'putUser' ? [each.user] : []));
+  yield [
+    OWN_BUCKET,
+    users
+      .filter(({ id }) => accounts.has(id))
+      .map(userIdElement)
+      .toSorted(byKey),
+  ];
   yield [
     'auth',
     auth.flatMap((record) => (record.kind === 'authSettings' ? authSettings(record) : [])).toSorted(byKey),
   ];
-  yield ['authUsers', auth.flatMap((each) => (each.kind === 'putUser' ? userElement(each.user) : [])).toSorted(byKey)];
+  yield ['authUsers', users.map(userElement).toSorted(byKey)];
   yield ['authRoles', auth.flatMap((each) => (each.kind === 'putRole' ? roleElement(each.role) : [])).toSorted(byKey)];
   yield ['meta', metaElements(records, clusterId)];
 }

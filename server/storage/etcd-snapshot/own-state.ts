@@ -3,11 +3,12 @@
  * ignores that bucket, so both systems can restore the same file.
  */
 import type { GrantRecord } from '../../state/grant/grant-table.js';
+import type { UserRecord } from '../../state/model/auth-records.js';
 import type { SessionRecord } from '../../state/session/session-table.js';
 import { decodeApplied, decodeRecord, encodeApplied } from '../codec/codec.js';
 import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.js';
 import { stateOp, statePut } from '../codec/record-ops.js';
-import { decodeGrantRecord, decodeSessionRecord, isGrantTable } from '../codec/state-records.js';
+import { decodeAuthRecord, decodeGrantRecord, decodeSessionRecord, isGrantTable } from '../codec/state-records.js';
 import type { EngineOp } from '../engine/engine.js';
 import type { AppliedPoint } from '../member-store.js';
 import { type BoltReader, readAs } from './bolt-reader.js';
@@ -27,6 +28,23 @@ export function ownElement(record: GrantRecord | SessionRecord): LeafElement {
   return elementOf(stateOp(0, record));
 }
 
+/** Records a user's ID, by which expiring locks refer to the user, and which etcd's record of the user lacks. */
+export function userIdElement(user: UserRecord): LeafElement {
+  return elementOf(stateOp(0, { kind: 'putUser', user: { ...user, password: '', roles: [] } }));
+}
+
+/** Returns the IDs that `userIdElement` has recorded, by user name. */
+export function formerUserIds(backup: BoltReader): ReadonlyMap<string, number> {
+  const ids = new Map<string, number>();
+  for (const elements of backup.entries(OWN_BUCKET)) {
+    for (const element of elements.filter(({ key }) => key[0] === stateTable.user)) {
+      const record = readAs(OWN_BUCKET, element, () => decodeAuthRecord(element.key, element.value));
+      if (record.kind === 'putUser') ids.set(record.user.name, record.user.id);
+    }
+  }
+  return ids;
+}
+
 function elementOf(op: EngineOp): LeafElement {
   return { key: stateSubkey(op.key), value: op.type === 'put' ? op.value : new Uint8Array() };
 }
@@ -36,7 +54,7 @@ export type OwnRecord =
   | Extract<SessionRecord, { readonly kind: 'sessionClock' }>
   | GrantRecord;
 
-/** Yields the records of Quorate's bucket in key order. A backup that etcd created has none. */
+/** Yields the records of Quorate's bucket in key order, except user IDs. A backup that etcd created has none. */
 export function* ownRecords(backup: BoltReader): Generator<OwnRecord> {
   for (const elements of backup.entries(OWN_BUCKET)) {
     for (const element of elements) {

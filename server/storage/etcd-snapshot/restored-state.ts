@@ -7,7 +7,7 @@ import type { ByteString } from '../../lib/bytes.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
 import { safeInteger } from '../../lib/integers.js';
 import { LargeMap } from '../../lib/large-map.js';
-import type { GrantEntry } from '../../state/model/grant-entry.js';
+import type { UserRecord } from '../../state/model/auth-records.js';
 import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/model/result.js';
 import { bumpedCounter, counterWrites, NUMBER_MAX, RECOVERY_BUMP_MIN } from '../counter-bump.js';
 import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.js';
@@ -15,7 +15,8 @@ import { BackupError } from '../storage-errors.js';
 import type { LeafElement } from './bolt-page.js';
 import { type BoltReader, readAs } from './bolt-reader.js';
 import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.js';
-import { ownRecords } from './own-state.js';
+import { formerUserIds, ownRecords } from './own-state.js';
+import { restoredHolder, shouldRestore } from './restored-locks.js';
 
 export interface RestoreOptions {
   /**
@@ -89,10 +90,12 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   // So these counters are raised even if the restore keeps the revision.
   const bumped = (last: number): number =>
     checkedNumber(bumpedCounter(Math.max(last, found.revision), options.nowMs, options.bumpRevision), last);
-  const { locks, level } = await restoreOwnState(backup, { leases, bumped, isCurrent: history.isCurrent }, write);
+  const userIds = newUserIds(backup, options.lastReservedId);
+  const own = await restoreOwnState(backup, { leases, userIds, bumped, isCurrent: history.isCurrent }, write);
   const users = await restoreUsers(backup, options, write);
-  const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks };
-  return { revision, compactedRevision, level, found: counts, warnings: history.warnings };
+  const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks: own.locks };
+  const warnings = [...history.warnings, ...own.warnings];
+  return { revision, compactedRevision, level: own.level, found: counts, warnings };
 }
 
 /** Returns the amount that a restore adds to the backup's revision without `--bump-revision`. */
@@ -242,6 +245,7 @@ class RestoredHistory {
 
 interface OwnStateDeps {
   readonly leases: ReadonlySet<bigint>;
+  readonly userIds: ReadonlyMap<number, number>;
   /** Returns a counter from the backup, raised above any value that the old cluster may have issued since. */
   readonly bumped: (number: number) => number;
   readonly isCurrent: RestoredHistory['isCurrent'];
@@ -250,14 +254,15 @@ interface OwnStateDeps {
 /** Restores the counters of sessions and locks, and the held locks. Returns the number of holders and the feature level. */
 async function restoreOwnState(
   backup: BoltReader,
-  { leases, bumped, isCurrent }: OwnStateDeps,
+  { leases, userIds, bumped, isCurrent }: OwnStateDeps,
   write: Write,
-): Promise<{ readonly locks: number; readonly level: number }> {
+): Promise<Pick<RestoredState, 'level' | 'warnings'> & { readonly locks: number }> {
   let level = 0;
   let sessions: SessionClock = { timeMs: 0, lastId: 0 };
   let grants: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
   let areGrantsCurrent = false;
   let locks = 0;
+  let staleLocks = 0;
   for (const record of ownRecords(backup)) {
     if (record.kind === 'applied') {
       if (record.applied.level > FEATURE_LEVEL) {
@@ -268,23 +273,40 @@ async function restoreOwnState(
       areGrantsCurrent = isCurrent(record.applied);
     } else if (record.kind === 'sessionClock') sessions = record.clock;
     else if (record.kind === 'grantClock') grants = record.clock;
-    else if (areGrantsCurrent && shouldRestore(record.entry, leases)) {
+    else if (!shouldRestore(record.entry, leases)) continue;
+    else if (!areGrantsCurrent) staleLocks += 1;
+    else {
       locks += 1;
-      // Clear the owner ID, so that a new request by the former holder is queued instead of rejected as a
-      // self-deadlock. The lock stays held until its lease ends.
-      await write([{ kind: 'putGrant', entry: { ...record.entry, owner: '' } }]);
+      await write([{ kind: 'putGrant', entry: restoredHolder(record.entry, userIds) }]);
     }
   }
   await write(counterWrites(sessions, grants, bumped));
-  return { locks, level };
+  const warning = `${staleLocks} locks are dropped, because etcd has run on this data and has not kept them up to date`;
+  return { locks, level, warnings: staleLocks === 0 ? [] : [warning] };
 }
 
-/**
- * Returns whether to restore an acquire request: true if it holds its lock under an existing lease, or still blocks the
- * lock during its lock-delay. Waiting requests are dropped, so their clients must retry.
- */
-function shouldRestore({ token, lease, barsUntilMs }: GrantEntry, leases: ReadonlySet<bigint>): boolean {
-  return barsUntilMs > 0 || (token > 0 && leases.has(lease));
+/** Returns the new IDs of the users who hold expiring locks, by their IDs in the original cluster. */
+function newUserIds(backup: BoltReader, lastReservedId: number): ReadonlyMap<number, number> {
+  const formerIds = formerUserIds(backup);
+  const ids = new Map<number, number>();
+  for (const users of formerIds.size === 0 ? [] : usersIn(backup, lastReservedId)) {
+    for (const { name, id } of users) {
+      const formerId = formerIds.get(name);
+      if (formerId !== undefined) ids.set(formerId, id);
+    }
+  }
+  return ids;
+}
+
+/** Yields the users page by page. etcd's records have no IDs, so each user gets the next two, for itself and its login. */
+function* usersIn(backup: BoltReader, lastReservedId: number): Generator<readonly UserRecord[]> {
+  let lastId = lastReservedId;
+  for (const elements of backup.entries('authUsers')) {
+    yield elements.map((element) => {
+      lastId += 2;
+      return readAs('authUsers', element, () => userFrom(element, lastId - 1, lastId));
+    });
+  }
 }
 
 /** Restores users, roles and auth settings, and returns the number of users. Old auth tokens become invalid. */
@@ -298,15 +320,10 @@ async function restoreUsers(
   for (const elements of backup.entries('authRoles')) {
     await write(elements.map((each) => ({ kind: 'putRole', role: readAs('authRoles', each, () => roleFrom(each)) })));
   }
-  for (const elements of backup.entries('authUsers')) {
-    const writes = elements.map((element): StateWrite => {
-      const id = lastId + 1;
-      const login = lastId + 2;
-      lastId = login;
-      return { kind: 'putUser', user: readAs('authUsers', element, () => userFrom(element, id, login)) };
-    });
-    users += writes.length;
-    await write(writes);
+  for (const some of usersIn(backup, lastReservedId)) {
+    users += some.length;
+    lastId = some.at(-1)?.login ?? lastId;
+    await write(some.map((user) => ({ kind: 'putUser', user })));
   }
   const settings = new Map<string, Buffer>();
   for (const elements of backup.entries('auth'))

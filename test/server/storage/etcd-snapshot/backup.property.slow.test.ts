@@ -103,6 +103,8 @@ function drawCommand(machine: StateMachine, random: Random, level: number, attem
   const holder = machine.grants.queue(name)?.firstHolder?.attempt ?? 'absent';
   const job = { kind: 'enqueue', key: 'q/', value: id, place: 'ready/', id, maxDepth: 10 } as const;
   const token = active?.modRevision ?? 0;
+  const owned = { name: random.below(2) === 0 ? name : `e${random.below(2)}`, owner: `o${random.below(2)}` };
+  const expiring = { owner: owned.owner, durationMs: 60_000, mayWait: false };
   const ops: readonly TxnOp[] = [
     put(key, '1', { lease }),
     del(key),
@@ -120,7 +122,10 @@ function drawCommand(machine: StateMachine, random: Random, level: number, attem
     acquire(attempt, lease, { names: [name], mayWait: false, lockDelayMs: random.below(2) * 60_000 }),
     acquire(attempt, lease, { names: lockNames(20, 'm'), mayWait: false }),
     release(holder),
-    { kind: 'grantExtend', name, owner: 'o', durationMs: 60_000 },
+    acquire(attempt, 0n, { names: [name], ...expiring, lockDelayMs: random.below(2) * 60_000 }),
+    acquire(attempt, 0n, { names: ['e0', 'e1'], ...expiring }),
+    { kind: 'grantExtend', ...owned, durationMs: 120_000 },
+    { kind: 'grantReleaseOwned', ...owned },
   ];
   const allowed = commands.filter((command) => levelOf(command) <= level);
   return allowed[random.below(allowed.length)] ?? expect.unreachable();
