@@ -3,58 +3,33 @@
  * no client can release. So a request waits under a short lease, and hands the lock over to a lease with the requested
  * TTL just before the response.
  */
-import { randomUUID } from 'node:crypto';
 import { LeaseDefinition, LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
-import { CoordinationDefinition, GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
+import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { GrantMember } from '../../member/grant-member.js';
 import { AS_MEMBER } from '../../member/member.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { GrantAcquireCommand } from '../../state/model/command.js';
-import { CallFailed, type Calls, failedWith } from './calls.js';
-import { keepRenewing, type OwnLeases, revokeWithRetry } from './lock-leases.js';
-import { type LockAuth, type Names, namesFor } from './lock-names.js';
-
-/** The maximum TTL of a waiter's lease, and so the time by which a waiter outlives its member. */
-const WAITER_TTL_S_MAX = 10;
-/** How often one request may join the queue. It loses its place if its member is cut off for the waiter's TTL. */
-const ATTEMPTS_MAX = 10;
-/** The minimum wait of a repeated attempt, so that its deadline does not interrupt the write that queues it. */
-const WAIT_MS_MIN = 1_000;
-
-export interface LockDeps {
-  readonly clock: Clock;
-  readonly auth: LockAuth;
-  readonly leases: OwnLeases;
-  readonly grants: Pick<GrantMember, 'acquire' | 'release' | 'granted' | 'describe'>;
-}
-
-export interface LockRequest {
-  readonly names: Names;
-  /** The TTL of the held lock, in seconds. */
-  readonly ttl: number;
-  readonly waitMs: number;
-  /** Identifies the client to operators. */
-  readonly metadata: Buffer;
-}
+import {
+  type LockDeps,
+  type LockRequest,
+  newAttemptId,
+  rethrowAsReleased,
+  sendAcquire,
+  WAITER_TTL_S_MAX,
+  withAttempts,
+} from './attempts.js';
+import type { Calls } from './calls.js';
+import { keepRenewing, revokeWithRetry } from './lock-leases.js';
+import { namesFor } from './lock-names.js';
 
 export type HeldLock = Readonly<Record<'token' | 'lease' | 'ttl', bigint>>;
 
 /** Resolves with undefined if the lock is not available in time. Revokes every lease except that of the result. */
-export async function acquireLock(calls: Calls, deps: LockDeps, request: LockRequest): Promise<HeldLock | undefined> {
-  const deadline = deps.clock.now() + request.waitMs;
-  for (let attempts = 0; attempts < ATTEMPTS_MAX && !calls.isOver; attempts += 1) {
-    const waitMs = deadline > deps.clock.now() ? Math.max(WAIT_MS_MIN, deadline - deps.clock.now()) : 0;
-    try {
-      return await new Attempt(calls, deps).run({ ...request, waitMs });
-    } catch (error) {
-      if (!isLoss(error)) throw error;
-    }
-  }
-  throw new CallFailed({ name: 'UNAVAILABLE', text: `the request lost its place in the queue ${ATTEMPTS_MAX} times` });
+export function acquireLock(calls: Calls, deps: LockDeps, request: LockRequest): Promise<HeldLock | undefined> {
+  return withAttempts(calls, deps.clock, request.waitMs, (waitMs) =>
+    new Attempt(calls, deps).run({ ...request, waitMs }),
+  );
 }
 
 class Attempt {
@@ -100,25 +75,12 @@ class Attempt {
     const caller = auth.callerOf(this.#calls.credentials);
     const fields = { names: await namesFor(auth, caller, names), metadata };
     const holder = GrantAcquireRequest.create({ ...fields, attempt: newAttemptId(), lease });
-    if (waitMs === 0 || ttl <= WAITER_TTL_S_MAX) return this.#send(holder, waitMs);
-    const token = await this.#send(holder, 0);
+    if (waitMs === 0 || ttl <= WAITER_TTL_S_MAX) return sendAcquire(this.#calls, holder, waitMs);
+    const token = await sendAcquire(this.#calls, holder, 0);
     if (token > 0n) return token;
     const waiter = { ...holder, attempt: newAttemptId(), lease: await this.#grantLease(WAITER_TTL_S_MAX) };
-    if ((await this.#send(waiter, waitMs)) === 0n) return 0n;
+    if ((await sendAcquire(this.#calls, waiter, waitMs)) === 0n) return 0n;
     return this.#handOver(waiter.attempt, holder, caller).catch(rethrowAsReleased);
-  }
-
-  async #send(fields: GrantAcquireRequest, waitMs: number): Promise<bigint> {
-    // Nothing would cancel a call that starts after the client has disconnected.
-    if (this.#calls.isOver) return 0n;
-    const { acquire } = CoordinationDefinition.methods;
-    const request = { ...fields, noWait: waitMs === 0 };
-    try {
-      return (await this.#calls.unary(CoordinationDefinition, acquire, request, waitMs || undefined)).token;
-    } catch (error) {
-      if (error instanceof CallFailed && error.status.name === 'DEADLINE_EXCEEDED') return 0n;
-      throw error;
-    }
   }
 
   /**
@@ -149,23 +111,4 @@ function mutexCommand({ attempt, lease, names, metadata }: GrantAcquireRequest):
     mode: 'exclusive',
     mayWait: true,
   };
-}
-
-function newAttemptId(): string {
-  return REST_ATTEMPT_PREFIX + randomUUID();
-}
-
-function isLoss(error: unknown): boolean {
-  return failedWith(error, 'GRANT_NOT_FOUND', 'LEASE_NOT_FOUND');
-}
-
-/** Reports a failure after the grant as 503, even with an unknown outcome, because the attempt revokes its leases. */
-function rethrowAsReleased(error: unknown): never {
-  if (!(error instanceof QuorateError) || isLoss(error)) throw error;
-  const text = `the lock was released because it could not be confirmed: ${error.code}`;
-  throw new CallFailed({
-    name: 'UNAVAILABLE',
-    text,
-    ...(error.code !== 'OUTCOME_UNKNOWN' && { quorateCode: error.code }),
-  });
 }

@@ -9,8 +9,8 @@ import { AS_MEMBER } from '../../member/member.js';
  * lease ID only from the response.
  */
 const RENEWALS = 3;
-/** The delay before a failed revoke is retried. A lease cannot be revoked while there is no leader. */
-const RETRY_MS = 1_000;
+/** The delay before a failed revoke or release is retried. Both fail while there is no leader. */
+export const RETRY_MS = 1_000;
 
 /**
  * Renews and revokes the leases of REST locks with the member's own permissions, not the client's. The client's auth

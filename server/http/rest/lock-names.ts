@@ -6,7 +6,7 @@ import type { Caller } from '../../state/model/caller.js';
 import { failedWith } from './calls.js';
 import { BadRequest, type Target } from './target.js';
 
-export type LockAuth = Pick<AuthMember, 'callerOf' | 'allow'>;
+export type LockAuth = Pick<AuthMember, 'callerOf' | 'nameOf' | 'allow'>;
 
 export interface Names {
   /** The lock's name as `client.mutex(NAME)` stores it. */

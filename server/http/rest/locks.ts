@@ -2,81 +2,98 @@
  * The REST endpoints under /locks/NAME: the same locks as `client.mutex(NAME)`, for scripts. Each lock gets its own
  * lease. The holder renews and releases the lock by that lease ID, and keys attached to the lease end with the lock.
  */
-import type { IncomingMessage } from 'node:http';
 import {
   LeaseDefinition,
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
   LeaseRevokeRequest,
-  LeaseTimeToLiveRequest,
 } from '@quorate/proto/etcd/lease.js';
 import {
   CoordinationDefinition,
   GrantDescribeRequest,
   type GrantQueue,
 } from '@quorate/proto/quorate/v1/coordination.js';
-import { ownCopy } from '#common/own-copy.js';
-import { byteStringFrom } from '../../lib/bytes.js';
+import type { Logger } from '../../lib/logger.js';
 import { AS_MEMBER } from '../../member/member.js';
+import { audit } from '../../rpc/call/audit.js';
+import { type GrantEntry, isAttached } from '../../state/model/grant-entry.js';
 import { type Exchange, reply } from '../reply.js';
-import { JSON_TYPE, text } from '../routes.js';
-import { acquireLock, type HeldLock, type LockDeps } from './acquisition.js';
-import { CallFailed, type Calls } from './calls.js';
+import { text } from '../routes.js';
+import { acquireLock, type HeldLock } from './acquisition.js';
+import type { LockDeps } from './attempts.js';
+import { CallFailed, type Calls, failedWith } from './calls.js';
+import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
+import { findHolder, isRestHolder } from './lock-holders.js';
 import { revokeWithRetry } from './lock-leases.js';
-import { assertMayHold, lockNames, type Names, namesFor, noneIfDenied } from './lock-names.js';
+import { lockNames, type Names, noneIfDenied } from './lock-names.js';
 import { BadRequest, leaseText, type Target } from './target.js';
 
 const { describe } = CoordinationDefinition.methods;
-const { leaseRevoke, leaseKeepAlive, leaseTimeToLive } = LeaseDefinition.methods;
+const { leaseRevoke, leaseKeepAlive } = LeaseDefinition.methods;
 
-const TTL_S = 60;
 const TTL_S_MAX = 86_400;
-const WAIT_S_MAX = 86_400;
-/** The maximum length of the User-Agent text that is stored with a lock to identify its holder. */
-const AGENT_LENGTH_MAX = 200;
+const SHARED_LEASE = 'POST /locks has not created this lease, and the request renews all its locks and keys';
+
+type ReleaseDeps = LockDeps & { readonly logger: Logger };
 
 /** Acquires a lock. Responds when the client holds it, or with 409 if it is not available within `wait` seconds. */
 export async function takeLock(exchange: Exchange, target: Target, calls: Calls, deps: LockDeps): Promise<void> {
-  target.allowOnly('ttl', 'wait', 'namespace');
-  if (hasForm(exchange.request)) throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60&wait=30');
-  const ttl = target.integer('ttl', 1, TTL_S_MAX) ?? TTL_S;
-  const wait = target.integer('wait', 0, WAIT_S_MAX) ?? 0;
-  const { request, response } = exchange;
-  const agent = request.headers['user-agent']?.slice(0, AGENT_LENGTH_MAX) ?? 'HTTP';
-  const metadata = ownCopy(Buffer.from(`${agent} at ${request.socket.remoteAddress}`));
-  const lock = await acquireLock(calls, deps, { names: lockNames(target), ttl, waitMs: wait * 1_000, metadata });
+  const lock = await acquireLock(calls, deps, lockRequestOf(exchange, target, TTL_S_MAX));
   if (lock === undefined) {
-    reply(exchange, text(409, 'another client holds the lock\n'));
+    replyUnavailable(exchange);
     return;
   }
-  const hasLeft = calls.isOver;
-  // Revoke the lease unless the client received the lock, because it cannot release a lock that it does not know of.
-  void exchange.over.then(() => {
-    if (hasLeft || !response.writableFinished) void revokeWithRetry(deps.leases, deps.clock, lock.lease);
-  });
+  unlessDelivered(exchange, calls, () => revokeWithRetry(deps.leases, deps.clock, lock.lease));
   respondWithLock(exchange, target.name, lock);
 }
 
 export async function renewLock(exchange: Exchange, target: Target, calls: Calls, deps: LockDeps): Promise<void> {
-  const { lease, names } = heldBy(target);
-  const ttl = await renewed(calls, lease);
-  const token = ttl === 0n ? undefined : await tokenOf(calls, deps, names, lease);
-  if (token === undefined) notHeld(exchange);
-  else respondWithLock(exchange, target.name, { token, lease, ttl });
-}
-
-export async function releaseLock(exchange: Exchange, target: Target, calls: Calls, deps: LockDeps): Promise<void> {
-  const { lease, names } = heldBy(target);
-  const timed = calls.unary(LeaseDefinition, leaseTimeToLive, LeaseTimeToLiveRequest.create({ ID: lease }));
-  const token = tokenOf(calls, deps, names, lease);
-  // The two reads share their round trips, but an error of the first takes precedence.
-  token.catch(() => undefined);
-  if ((await timed).TTL < 0n || (await token) === undefined) {
+  const holder = await holderOnLease(target, calls, deps);
+  const ttl = holder === undefined ? 0n : await renewed(calls, holder.lease);
+  if (holder === undefined || ttl === 0n) {
     notHeld(exchange);
     return;
   }
+  if (!isRestHolder(holder)) exchange.response.appendHeader('quorate-warning', SHARED_LEASE);
+  respondWithLock(exchange, target.name, { token: BigInt(holder.token), lease: holder.lease, ttl });
+}
+
+/** Revokes a lease that `takeLock` has created. Any other lease may have further locks, so only the named lock ends. */
+export async function releaseLock(exchange: Exchange, target: Target, calls: Calls, deps: ReleaseDeps): Promise<void> {
+  const holder = await holderOnLease(target, calls, deps);
+  const isReleased =
+    holder !== undefined && (await (isRestHolder(holder) ? revoke(calls, holder) : evict(calls, deps, holder)));
+  if (isReleased) exchange.response.writeHead(204).end();
+  else notHeld(exchange);
+}
+
+async function revoke(calls: Calls, { lease }: GrantEntry): Promise<true> {
   await calls.unary(LeaseDefinition, leaseRevoke, LeaseRevokeRequest.create({ ID: lease }));
-  exchange.response.writeHead(204).end();
+  return true;
+}
+
+/**
+ * Ends a lock as a forced release does, because its holder may still be working: the holder is notified, and its lock-delay
+ * applies. The caller needs only the permission to release the lock. Returns false if the lock has ended meanwhile.
+ */
+async function evict({ credentials }: Calls, deps: ReleaseDeps, holder: GrantEntry): Promise<boolean> {
+  const { auth, grants, logger } = deps;
+  const {
+    attempt,
+    token,
+    names: [name = ''],
+  } = holder;
+  const caller = auth.callerOf(credentials);
+  await auth.allow({ kind: 'grantRelease', attempt, to: '' }, { caller });
+  try {
+    await grants.force({ kind: 'grantForce', name, token }, AS_MEMBER);
+  } catch (error) {
+    if (failedWith(error, 'GRANT_NOT_FOUND')) return false;
+    throw error;
+  }
+  const target = Buffer.from(name, 'latin1').toString();
+  audit(logger, { path: 'DELETE /locks', user: auth.nameOf(caller), credentials, target }, 'done');
+  return true;
 }
 
 /** Responds with the holders of a lock and the number of waiters. */
@@ -84,27 +101,22 @@ export async function showLock(exchange: Exchange, target: Target, calls: Calls)
   target.allowOnly('namespace');
   const queues = await queuesOf(calls, lockNames(target));
   const granted = new Map(queues.flatMap((queue) => queue.granted.map((entry) => [entry.attempt, entry] as const)));
-  const holders = Array.from(granted.values(), ({ token, lease, metadata, ageMs }) => ({
+  const holders = Array.from(granted.values(), ({ token, lease, metadata, ageMs, owner, remainingMs }) => ({
     token: Number(token),
     lease: leaseText(lease),
     age: Number(ageMs) / 1_000,
     about: metadata.toString(),
+    ...(remainingMs !== undefined && { owner, remaining: remainingMs / 1_000 }),
   }));
   const waiting = queues.reduce((max, queue) => Math.max(max, queue.waitingCount), 0);
-  const body = `${JSON.stringify({ holders, waiting })}\n`;
-  reply(exchange, { status: 200, type: JSON_TYPE, body });
+  replyWithJson(exchange, { holders, waiting });
 }
 
-/** Returns true if the request has a form body, as `curl -d` sends it. */
-function hasForm({ headers }: IncomingMessage): boolean {
-  return headers['content-type'] === 'application/x-www-form-urlencoded' && headers['content-length'] !== '0';
-}
-
-function heldBy(target: Target): { readonly names: Names; readonly lease: bigint } {
-  target.allowOnly('lease', 'namespace');
+function holderOnLease(target: Target, calls: Calls, deps: LockDeps): Promise<GrantEntry | undefined> {
+  target.allowOnly('lease', 'owner', 'namespace');
   const lease = target.lease();
   if (lease === undefined) throw new BadRequest('lease: required; pass the lease ID that was returned with the lock');
-  return { names: lockNames(target), lease };
+  return findHolder(calls, deps, lockNames(target), (holder) => isAttached(holder) && holder.lease === lease);
 }
 
 function notHeld(exchange: Exchange): void {
@@ -113,8 +125,7 @@ function notHeld(exchange: Exchange): void {
 
 function respondWithLock(exchange: Exchange, name: Buffer, lock: HeldLock): void {
   const { token, lease, ttl } = lock;
-  const fields = { name: name.toString(), token: Number(token), lease: leaseText(lease), ttl: Number(ttl) };
-  reply(exchange, { status: 200, type: JSON_TYPE, body: `${JSON.stringify(fields)}\n` });
+  replyWithJson(exchange, { name: name.toString(), token: Number(token), lease: leaseText(lease), ttl: Number(ttl) });
 }
 
 async function queuesOf(calls: Calls, { own, legacy }: Names): Promise<readonly GrantQueue[]> {
@@ -122,26 +133,6 @@ async function queuesOf(calls: Calls, { own, legacy }: Names): Promise<readonly 
     (await calls.unary(CoordinationDefinition, describe, GrantDescribeRequest.create({ name }))).queues;
   const others = legacy === undefined ? [] : unary(legacy).catch(noneIfDenied);
   return (await Promise.all([unary(own), others])).flat();
-}
-
-/**
- * Returns the fencing token with which `lease` holds the lock, if it does. The member reads the lock, because a holder
- * needs no read permission. Use the result only after an in-process call has passed the member's admission checks.
- */
-async function tokenOf(
-  calls: Calls,
-  { auth, grants }: LockDeps,
-  names: Names,
-  lease: bigint,
-): Promise<bigint | undefined> {
-  const caller = auth.callerOf(calls.credentials);
-  await assertMayHold(auth, caller, names.own);
-  for (const name of await namesFor(auth, caller, names)) {
-    const { queues } = await grants.describe({ key: byteStringFrom(name), rangeEnd: '' }, 1, AS_MEMBER);
-    const holder = queues[0]?.granted.find((entry) => entry.lease === lease && entry.barsUntilMs === 0);
-    if (holder !== undefined) return BigInt(holder.token);
-  }
-  return undefined;
 }
 
 /** Renews a lease. Resolves with its remaining TTL in seconds, or with 0 if it has expired. */

@@ -6,10 +6,11 @@ import { BadBody, readBody } from '../body.js';
 import type { ApiDeps } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
-import type { LockDeps } from './acquisition.js';
 import { addOrAppend } from './add-and-append.js';
+import type { LockDeps } from './attempts.js';
 import { CallFailed, Calls, replyWithFailure } from './calls.js';
 import { showLeader } from './elections.js';
+import { extendExpiring, releaseExpiring, takeExpiring } from './expiring-locks.js';
 import { deleteKey, readKey, writeKey } from './keys.js';
 import { listKeys } from './list.js';
 import { LockWarnings } from './lock-warnings.js';
@@ -43,6 +44,11 @@ function handlersOf(deps: RestApiDeps): ReadonlyMap<string, Record<string, Serve
     };
     return { GET: checked, HEAD: checked };
   };
+  const lockWrite = (renewed: Serve, expiring: Serve): Serve =>
+    whenComplete(
+      (exchange, target, calls) => (target.has('owner') ? expiring : renewed)(exchange, target, calls, deps),
+      warnings,
+    );
   const write: Serve = async (exchange, target, calls) =>
     writeKey(exchange, target, calls, await readBody(exchange.request, messageBytesMax, deps));
   const post: Serve = async (exchange, target, calls) =>
@@ -55,9 +61,9 @@ function handlersOf(deps: RestApiDeps): ReadonlyMap<string, Record<string, Serve
       'locks',
       {
         ...lockReads(showLock),
-        POST: whenComplete(takeLock, warnings),
-        PUT: whenComplete(renewLock, warnings),
-        DELETE: whenComplete(releaseLock, warnings),
+        POST: lockWrite(takeLock, takeExpiring),
+        PUT: lockWrite(renewLock, extendExpiring),
+        DELETE: lockWrite(releaseLock, releaseExpiring),
       },
     ],
   ]);

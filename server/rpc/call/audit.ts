@@ -1,15 +1,18 @@
-/** The audit log: one line for each backup, each action of the web console, and each call that access-rules.ts marks as a `change`. */
+/**
+ * The audit log: one line for each backup, each action of the web console, each forced release over REST, and each call that
+ * access-rules.ts marks as a `change`.
+ */
 import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 
 export interface AuditedCall {
-  /** The gRPC method path: `/package.Service/Method`, or `/console/ACTION`. */
+  /** The gRPC method path: `/package.Service/Method`, `/console/ACTION`, or `DELETE /locks`. */
   readonly path: string;
   /** The authenticated user's name, or '' if the client is not authenticated. */
   readonly user: string;
   readonly credentials: Credentials;
-  /** For an action of the web console: the object that it applies to. */
+  /** For an action of the web console or the REST API: the object that it applies to. */
   readonly target?: string;
 }
 

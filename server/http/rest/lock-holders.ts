@@ -1,0 +1,54 @@
+/** Finds the holder to which a REST request refers. */
+import { LeaseDefinition, LeaseTimeToLiveRequest } from '@quorate/proto/etcd/lease.js';
+import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
+import { byteStringFrom } from '../../lib/bytes.js';
+import { AS_MEMBER } from '../../member/member.js';
+import { type GrantEntry, isHeld } from '../../state/model/grant-entry.js';
+import type { LockDeps } from './attempts.js';
+import type { Calls } from './calls.js';
+import { assertMayHold, type Names, namesFor } from './lock-names.js';
+
+/** Releases up to 0.2.0 gave REST requests a UUID without the prefix, and the same metadata: `AGENT at ADDRESS`. */
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
+const REST_METADATA = / at [\da-f.:]+$/;
+
+/** Returns the first holder of the lock that `matches`. The member reads the lock, because a holder needs no read permission. */
+export async function findHolder(
+  calls: Calls,
+  deps: LockDeps,
+  names: Names,
+  matches: (holder: GrantEntry) => boolean,
+): Promise<GrantEntry | undefined> {
+  // Only an in-process call passes the member's admission checks, and this one is open to every user.
+  const admitted = calls.unary(
+    LeaseDefinition,
+    LeaseDefinition.methods.leaseTimeToLive,
+    LeaseTimeToLiveRequest.create(),
+  );
+  const found = readHolder(calls, deps, names, matches);
+  // The two reads share their round trips, but an error of the first takes precedence.
+  found.catch(() => undefined);
+  await admitted;
+  return found;
+}
+
+/** Returns whether `POST /locks` has acquired the lock, and so has created its lease. */
+export function isRestHolder({ attempt, metadata }: GrantEntry): boolean {
+  return attempt.startsWith(REST_ATTEMPT_PREFIX) || (UUID.test(attempt) && REST_METADATA.test(metadata));
+}
+
+async function readHolder(
+  calls: Calls,
+  { auth, grants }: LockDeps,
+  names: Names,
+  matches: (holder: GrantEntry) => boolean,
+): Promise<GrantEntry | undefined> {
+  const caller = auth.callerOf(calls.credentials);
+  await assertMayHold(auth, caller, names.own);
+  for (const name of await namesFor(auth, caller, names)) {
+    const { queues } = await grants.describe({ key: byteStringFrom(name), rangeEnd: '' }, 1, AS_MEMBER);
+    const holder = queues[0]?.granted.find((entry) => isHeld(entry) && matches(entry));
+    if (holder !== undefined) return holder;
+  }
+  return undefined;
+}
