@@ -245,7 +245,7 @@ export interface ExploreReport {
   readonly outages?: number;
   /** How often a lock, a semaphore or leadership went to another client than its previous holder. */
   readonly lockHandovers: number;
-  /** How often a holder lost its lock instead of releasing it. */
+  /** How often a holder lost its lock instead of releasing it. The end of a `duration` is no loss. */
   readonly locksLost: number;
   /** Absent with `replay` or `stepFaults: false`. */
   readonly faultPoints?: FaultPointCounts;

@@ -23,8 +23,9 @@ export function findCycle(
     // Candidates of several elections wait for each other without harm.
     if (seen.has(lock) || lock.includes('election/')) return undefined;
     seen.add(lock);
-    for (const { metadata: holder } of holders.get(lock) ?? []) {
-      if (holder === client) continue;
+    for (const { metadata: holder, durationMs } of holders.get(lock) ?? []) {
+      // A wait for an expiring lock ends by itself.
+      if (holder === client || durationMs !== undefined) continue;
       if (holder === first) return [{ client, lock, holder }];
       for (const [next, entries] of waiters) {
         const rest = entries.some(({ metadata }) => metadata === holder) ? search(holder, next) : undefined;

@@ -181,8 +181,7 @@ export class MemberHost implements TestMember {
       applying: () => undefined,
       renewed: () => undefined,
       applied: ({ kind }, { grantNames }) => {
-        const isRelease = kind === 'grantRelease' || kind === 'grantReleaseOwned' || kind === 'txn';
-        if (grantNames !== undefined) timeline.locksChanged(node.machine, grantNames, isRelease);
+        if (grantNames !== undefined) timeline.locksChanged(node.machine, grantNames, kind);
       },
     };
     const node: RaftNode = new RaftNode({

@@ -1,5 +1,6 @@
 /** The timeline of a test cluster: its faults, Raft leaders, locks and jobs, as lines of text. */
 import { type ByteString, bytesFrom } from '../server/lib/bytes.js';
+import type { Command } from '../server/state/model/command.js';
 import type { GrantEntry } from '../server/state/model/grant-entry.js';
 import type { StateMachine } from '../server/state/state-machine.js';
 import { findCycle } from './deadlock.js';
@@ -13,6 +14,16 @@ const ROUTINE_MAX = 5;
 /** Further waiters of a lock appear when they have moved up. */
 const WAITERS_MAX = 16;
 
+type HoldEnd = 'released' | 'expired' | 'lost';
+
+/** The commands that end a hold without a loss. */
+const ENDS: Readonly<Partial<Record<Command['kind'], HoldEnd>>> = {
+  grantRelease: 'released',
+  grantReleaseOwned: 'released',
+  txn: 'released',
+  clusterTime: 'expired',
+};
+
 interface Entry {
   readonly line: string;
   /** The use of locks and the start and end of jobs are routine, unlike faults and their consequences. */
@@ -22,6 +33,8 @@ interface Entry {
 export class Timeline {
   /** How many holders have lost a lock instead of releasing it. */
   locksLost = 0;
+  /** How many locks have reached the end of their duration. */
+  locksExpired = 0;
   readonly #time: VirtualTime;
   readonly #entries: Entry[] = [];
   readonly #holders = new Map<ByteString, readonly GrantEntry[]>();
@@ -73,9 +86,11 @@ export class Timeline {
   }
 
   /** Records the new and former holders of `names`. All members report each change, and only the first one counts. */
-  locksChanged({ grants }: StateMachine, names: readonly ByteString[], isRelease: boolean): void {
+  locksChanged({ grants }: StateMachine, names: readonly ByteString[], command: Command['kind']): void {
     if (grants.clock.changes <= this.#lockChanges) return;
     this.#lockChanges = grants.clock.changes;
+    const end = ENDS[command] ?? 'lost';
+    const isRoutine = end !== 'lost';
     for (const name of names) {
       const before = this.#holders.get(name) ?? [];
       const granted = grants.queue(name)?.granted ?? [];
@@ -83,11 +98,11 @@ export class Timeline {
       if (after.length < granted.length) this.#delayed.add(name);
       else this.#delayed.delete(name);
       const former = without(before, after);
-      if (!isRelease) this.locksLost += former.length;
-      for (const { metadata } of former)
-        this.add(`${textOf(metadata)} ${isRelease ? 'releases' : 'loses'} ${textOf(name)}`, isRelease);
+      if (end === 'lost') this.locksLost += former.length;
+      if (end === 'expired') this.locksExpired += former.length;
+      for (const { metadata } of former) this.add(endText(end, textOf(metadata), textOf(name)), isRoutine);
       for (const { metadata, token } of without(after, before))
-        this.add(`${textOf(metadata)} acquires ${textOf(name)} with token ${token}`, isRelease || before.length === 0);
+        this.add(`${textOf(metadata)} acquires ${textOf(name)} with token ${token}`, isRoutine || before.length === 0);
       if (after.length === 0) this.#holders.delete(name);
       else this.#holders.set(name, after);
       const waiting = grants.queue(name)?.waiting.slice(0, WAITERS_MAX) ?? [];
@@ -130,6 +145,11 @@ export class Timeline {
     if (omitted > 0) lines.splice(0, omitted, `${' '.repeat(12)}... earlier events are in the error's timeline`);
     return lines.join('\n');
   }
+}
+
+function endText(end: HoldEnd, client: string, lock: string): string {
+  if (end === 'expired') return `${client}'s lock ${lock} expires`;
+  return `${client} ${end === 'released' ? 'releases' : 'loses'} ${lock}`;
 }
 
 function without(entries: readonly GrantEntry[], others: readonly GrantEntry[]): readonly GrantEntry[] {

@@ -66,7 +66,7 @@ async function connectionBlocks(
   const [leases, watches] = await Promise.all([access.leasesOf(name).catch(() => undefined), access.watches()]);
   const { rows, pages } = paged(
     request,
-    [...new Set([...locks.map(({ lease }) => lease), ...(leases ?? [])])],
+    [...new Set([...locks.map(({ lease }) => lease), ...(leases ?? [])])].filter((lease) => lease !== 0n),
     'leases',
   );
   const empty =

@@ -8,6 +8,8 @@ import {
   failuresText,
   findDeadlocks,
   formatBytes,
+  hasLease,
+  isExpiring,
   isListed,
   prefixRange,
   type Queue,
@@ -15,6 +17,7 @@ import {
   readContendedQueues,
   readFailingElections,
   readGrantPage,
+  remainingText,
   usageError,
 } from '../../ctl/inspect/index.js';
 import type { FormerHolder } from '../../server/http/console/console-port.js';
@@ -40,6 +43,7 @@ const DEADLOCKS_MAX = 10;
 const FAILING_ELECTIONS_MAX = 10;
 const ENDS: Readonly<Record<FormerHolder['end'], Cell>> = {
   released: state('neutral', 'released'),
+  durationOver: state('neutral', 'duration over'),
   expired: state('warning', 'lease expired'),
   revoked: state('warning', 'lease revoked'),
   forced: state('warning', 'forced'),
@@ -66,6 +70,10 @@ export const locks: View = async (request) => {
       Token: ({ granted }) => granted[0]?.token,
       'Held for': ({ granted: [holder] }) => holder && ageText(holder),
       Waiters: ({ waitingCount }) => waitingCount,
+      ...(page.rows.some(({ granted }) => granted.some(isExpiring)) && {
+        Owner: ({ granted: [holder] }: Queue) => holder && ownerCell(holder),
+        'Expires in': ({ granted: [holder] }: Queue) => holder && remainingText(holder),
+      }),
     },
   });
   return {
@@ -130,9 +138,19 @@ function clientCell(entry: QueueEntry): Cell {
   return clientLink(entry.metadata) ?? code(describeClient(entry));
 }
 
+function ownerCell(holder: QueueEntry): Cell {
+  return hasLease(holder) ? null : code(holder.owner);
+}
+
+/** The lock-delay of an expiring lock also follows its normal end, which is no loss. */
+function stateCell(holder: QueueEntry): Cell {
+  if (!holder.isInLockDelay) return state('good', holder.isShared ? 'shared' : 'exclusive');
+  return hasLease(holder) ? state('warning', 'lost, in lock-delay') : state('neutral', 'ended, in lock-delay');
+}
+
 function holdersCell([first, ...others]: readonly QueueEntry[]): Cell {
   if (first === undefined) return null;
-  if (first.isInLockDelay) return state('warning', 'lock-delay');
+  if (first.isInLockDelay) return state(hasLease(first) ? 'warning' : 'neutral', 'lock-delay');
   return others.length === 0 ? clientCell(first) : code(`${describeClient(first)} and ${others.length} more`);
 }
 
@@ -176,12 +194,11 @@ export const lock: View = async (request) => {
     empty: 'The lock is free.',
     columns: {
       Holder: clientCell,
-      State: ({ isInLockDelay, isShared }) =>
-        isInLockDelay ? state('warning', 'lost, in lock-delay') : state('good', isShared ? 'shared' : 'exclusive'),
+      State: stateCell,
       Token: ({ token }) => token,
       'Held for': ageText,
       ...(queues[0]?.kind === 'election' && { Value: ({ value }: QueueEntry) => code(value) }),
-      Lease: leaseOf,
+      ...(granted.every(hasLease) ? { Lease: leaseOf } : { Owner: ownerCell, 'Expires in': remainingText }),
       Actions: (holder) => buttons(!holder.isInLockDelay && forceAction(fullName, holder)),
     },
   });
@@ -210,6 +227,10 @@ export const lock: View = async (request) => {
   };
 };
 
+function isLoss({ end }: FormerHolder): boolean {
+  return end !== 'released' && end !== 'durationOver';
+}
+
 function historyOf(request: Request, fullName: Buffer, granted: Queue['granted']): readonly Block[] {
   const all = request.access.formerHolders(fullName.toString('latin1'));
   const { rows, pages } = paged(request, all.toReversed(), 'former');
@@ -219,7 +240,7 @@ function historyOf(request: Request, fullName: Buffer, granted: Queue['granted']
   const spans = [
     ...rows
       .toReversed()
-      .map((one) => ({ ...one, lane: nameOf(one), tone: one.end === 'released' ? 'neutral' : 'warning' }) as const),
+      .map((one) => ({ ...one, lane: nameOf(one), tone: isLoss(one) ? 'warning' : 'neutral' }) as const),
     ...granted
       .filter(({ isInLockDelay }) => !isInLockDelay)
       .slice(0, PAGE_ROWS)

@@ -9,6 +9,8 @@ import {
   attemptJson,
   describeClient,
   findQueues,
+  hasLease,
+  isExpiring,
   listQueues,
   lockKinds,
   type Queue,
@@ -16,6 +18,7 @@ import {
   queueJson,
   readEtcdQueue,
   readGrants,
+  remainingText,
 } from '../inspect/grants.js';
 import { allAddresses, localReadNote } from '../inspect/members.js';
 import { readRenewals, type Renewal, renewalText } from '../inspect/leases.js';
@@ -38,6 +41,11 @@ export async function queuesInUse({ args: [prefix = ''], opts, cluster }: Call) 
   };
 }
 
+const expiryColumns: readonly Column<Queue>[] = [
+  { title: 'OWNER', of: ({ granted }) => granted.find(isExpiring)?.owner },
+  { title: 'EXPIRES IN', of: ({ granted: [first] }) => first && remainingText(first) },
+];
+
 export const ls: Command = async (call) => {
   const olderMs = call.opts.duration('older') ?? 0;
   const { queues, note } = await queuesInUse(call);
@@ -53,6 +61,7 @@ export const ls: Command = async (call) => {
       { title: 'TOKEN', of: ({ granted }) => granted[0]?.token },
       { title: 'HELD', of: ({ granted: [first] }) => first && ageText(first) },
       { title: 'WAITING', of: ({ waitingCount }) => waitingCount },
+      ...(rows.some(({ granted }) => granted.some(isExpiring)) ? expiryColumns : []),
     ],
     raw: ({ name }) => name,
     json: queueJson,
@@ -75,7 +84,7 @@ export const show: Command = async (call) => {
   if (found !== undefined) await warnOfConflict(call);
   if (found === undefined || found.queues.length === 0) return showEtcdQueue(call, name, 'lock');
   const { queues } = found;
-  const leases = queues.flatMap(({ granted }) => granted.map(({ lease }) => lease));
+  const leases = queues.flatMap(({ granted }) => granted.filter(hasLease).map(({ lease }) => lease));
   const renewals = await readRenewals(admin, leases, await allAddresses(await call.cluster()));
   // A deadlock involves other locks too, so detecting one needs all queues.
   const isWaitedFor = queues.some(({ waitingCount }) => waitingCount > 0);
@@ -111,17 +120,24 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
   const { kind, name, granted, waiting, waitingCount } = queue;
   const holders = granted.map((holder) =>
     pairs([
-      [holder.isInLockDelay ? 'lost by' : 'held by', describeClient(holder)],
+      [holderLabel(holder), describeClient(holder)],
       ['token', `${holder.token}`],
       ['for', ageText(holder)],
       ['value', holder.value.length === 0 ? undefined : formatBytes(holder.value)],
-      ['lease', holder.lease],
+      hasLease(holder) ? ['lease', holder.lease] : ['owner', holder.owner],
+      ['expires in', remainingText(holder)],
       ['renewed', renewalText(renewals.get(holder.lease))],
     ]),
   );
   const queued = waitingCount === 0 ? 'no waiters' : `${pluralize(waitingCount, 'waiter')}:`;
   const parts = [oneLine(`${kind} ${name}`), ...(holders.length === 0 ? ['not held'] : holders), queued];
   return [...parts, ...(waiting.length === 0 ? [] : [grid(waiterColumns, waiting)])].join('\n');
+}
+
+/** The lock-delay of an expiring lock also follows its normal end, which is no loss. */
+function holderLabel(holder: QueueEntry): string {
+  if (!holder.isInLockDelay) return 'held by';
+  return hasLease(holder) ? 'lost by' : 'last held by';
 }
 
 /** Shows a lock or election of etcd's concurrency API. Throws Failure if there is none with this name. */

@@ -11,6 +11,8 @@ export interface WaitEdge {
   readonly fullName: Buffer;
   /** The fencing token of the awaited lock's holder. */
   readonly token: number;
+  /** The remaining time of that holder, if its lock expires. */
+  readonly remainingMs?: number | undefined;
 }
 
 export type Deadlock = readonly WaitEdge[];
@@ -48,8 +50,9 @@ export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
       const own = links.get(from) ?? [];
       links.set(from, own);
       for (const holder of holders) {
+        const { token, remainingMs } = holder;
         if (identityOf(holder) !== from)
-          own.push({ link: { who, waitsFor, name, fullName, token: holder.token }, to: identityOf(holder) });
+          own.push({ link: { who, waitsFor, name, fullName, token, remainingMs }, to: identityOf(holder) });
       }
       count += holders.length;
     }

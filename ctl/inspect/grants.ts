@@ -27,6 +27,7 @@ export interface QueueEntry {
   readonly attempt: string;
   /** The fencing token, or 0 for a waiter. */
   readonly token: number;
+  /** All zeros for the holder of an expiring lock. */
   readonly lease: string;
   /** How long the entry has held the lock or waited, with a resolution of ten seconds. */
   readonly ageMs: number;
@@ -39,6 +40,8 @@ export interface QueueEntry {
   readonly priority: number;
   /** True if the holder has lost the lock, and this entry only blocks others until its lock-delay ends. */
   readonly isInLockDelay: boolean;
+  /** The remaining time of the holder of an expiring lock. */
+  readonly remainingMs?: number;
 }
 
 export interface Queue {
@@ -151,6 +154,18 @@ export function describeClient({ metadata, owner, lease }: QueueEntry): string {
   return label === '' ? `lease ${lease}` : label;
 }
 
+const NO_LEASE = formatId(0n);
+
+/** Returns false for the holder of an expiring lock, also during its lock-delay. */
+export const hasLease = ({ lease }: QueueEntry): boolean => lease !== NO_LEASE;
+
+export const isExpiring = ({ remainingMs }: QueueEntry): boolean => remainingMs !== undefined;
+
+/** Formats the remaining time of the holder of an expiring lock. */
+export function remainingText({ remainingMs }: QueueEntry): string | undefined {
+  return remainingMs === undefined ? undefined : formatDuration(remainingMs);
+}
+
 /** The resolution of the ages of holders and waiters, which come from a coarse clock that the cluster replicates. */
 const STEP_MS = 10_000;
 
@@ -219,7 +234,7 @@ function queueFrom(
 }
 
 function attemptFrom(entry: GrantEntry): QueueEntry {
-  const { attempt, owner, metadata, value, weight, priority, mode } = entry;
+  const { attempt, owner, metadata, value, weight, priority, mode, remainingMs } = entry;
   return {
     attempt,
     token: Number(entry.token),
@@ -232,6 +247,7 @@ function attemptFrom(entry: GrantEntry): QueueEntry {
     weight,
     priority,
     isInLockDelay: entry.isBar,
+    ...(entry.token > 0n && remainingMs !== undefined && { remainingMs }),
   };
 }
 

@@ -28,10 +28,13 @@ export { type FeedInfo, feeds, feedStateText } from './feeds.js';
 export {
   ageText,
   describeClient,
+  hasLease,
+  isExpiring,
   isListed,
   lockKinds,
   type Queue,
   type QueueEntry,
+  remainingText,
   readContendedQueues,
   readGrantPage,
   splitFullName,

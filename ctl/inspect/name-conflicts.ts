@@ -5,7 +5,15 @@ import { APPLICATION_KINDS } from '#common/lock-names.js';
 import { ignore } from '../core/failure.js';
 import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { formatBytes } from '../output/text.js';
-import { describeClient, type Queue, type QueueKind, readEtcdQueue, readGrantPage, splitFullName } from './grants.js';
+import {
+  describeClient,
+  hasLease,
+  type Queue,
+  type QueueKind,
+  readEtcdQueue,
+  readGrantPage,
+  splitFullName,
+} from './grants.js';
 
 /** How many locks `readNameConflicts` compares, starting with the longest-held. */
 const LOCKS_MAX = 1_000;
@@ -84,7 +92,8 @@ export function usesText(uses: readonly NameUse[]): string {
 function usesOf({ kind, fullName, granted, isAlias }: Queue): readonly NameUse[] {
   const holders = granted.filter(({ isInLockDelay }) => !isInLockDelay);
   if (holders[0] === undefined || isAlias) return [];
-  return [{ kind, fullName, holder: describeClient(holders[0]), leases: holders.map(({ lease }) => lease) }];
+  const leases = holders.filter(hasLease).map(({ lease }) => lease);
+  return [{ kind, fullName, holder: describeClient(holders[0]), leases }];
 }
 
 /** `name` includes the namespace. The user needs read permission for the keys under it. */

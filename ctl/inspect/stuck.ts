@@ -15,6 +15,8 @@ export interface StuckWork {
   readonly error: string;
   readonly subject: string;
   readonly token: number;
+  readonly owner?: string | undefined;
+  readonly remainingMs?: number | undefined;
   readonly items: readonly StuckItem[];
   /** The namespace and the name as bytes. For a lock or election, it is the name under which the members store it. */
   readonly fullName: Buffer;

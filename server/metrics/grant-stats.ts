@@ -11,7 +11,7 @@ import { groupOf, keepRare } from '../stats/lock-groups.js';
 import { type LockRecipe, recipeOfLock } from '../stats/lock-recipes.js';
 import { NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
 import type { Command, LeaseExpireCommand } from '../state/model/command.js';
-import type { GrantEntry } from '../state/model/grant-entry.js';
+import { type GrantEntry, isExpiring } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 
@@ -29,13 +29,13 @@ const RECIPE_KINDS: Readonly<Record<LockRecipe, GrantKind>> = {
   feed: 'election',
 };
 
-type GrantEndCause = 'released' | 'expired' | 'forced' | 'gave_up';
+type GrantEndCause = 'released' | 'expired' | 'forced' | 'duration_over' | 'gave_up';
 
 /** The current holders and waiters of one kind of lock: mutex, read-write lock, semaphore or election. */
 export interface GrantLoad {
   held: number;
   waiting: number;
-  /** How long the oldest holder has held its lock, or 0 if there is no holder. */
+  /** How long the oldest holder has held its lock, or 0. An expiring lock does not count, because it ends by itself. */
   oldestHoldMs: number;
   oldestWaitMs: number;
 }
@@ -55,12 +55,21 @@ interface GrantListener {
   onExpired(holder: Times, command: LeaseExpireCommand): void;
 }
 
-/** A holder that has released or lost its lock. `from` and `to` are Unix milliseconds. */
+/** A holder whose lock has ended. `from` and `to` are Unix milliseconds. */
 interface FormerHolder extends Pick<GrantEntry, 'metadata' | 'token'> {
   readonly from: number;
   readonly to: number;
-  readonly end: LossCause | 'released';
+  readonly end: LossCause | 'released' | 'durationOver';
 }
+
+/** Maps the end of a hold to the `cause` label of the metrics. */
+const END_CAUSES: Readonly<Record<FormerHolder['end'], GrantEndCause>> = {
+  released: 'released',
+  revoked: 'released',
+  expired: 'expired',
+  forced: 'forced',
+  durationOver: 'duration_over',
+};
 
 interface Ended {
   readonly held: Times;
@@ -68,7 +77,7 @@ interface Ended {
   readonly end: FormerHolder['end'];
 }
 
-/** The number of holders that a member remembers after their release, over all locks. */
+/** The number of holders that a member remembers after their release or the end of their duration, over all locks. */
 const RELEASED_MAX = 1_000;
 /** The same limit for holders that lost their lock. At the limit, half of them are dropped, the rare ones last. */
 const LOST_MAX = 1_000;
@@ -78,7 +87,7 @@ const SECONDS = exponentialBounds(0.001, 4, 12);
 export class GrantStats {
   readonly waits = distributions();
   readonly holds = distributions();
-  readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, gave_up: 0 };
+  readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, duration_over: 0, gave_up: 0 };
   listener: GrantListener | undefined;
   readonly #clock: Pick<Clock, 'now' | 'wallTime'>;
   /** The waiting acquire requests by arrival number (`place`), oldest first. */
@@ -159,9 +168,9 @@ export class GrantStats {
     const none = (): GrantLoad => ({ held: 0, waiting: 0, oldestHoldMs: 0, oldestWaitMs: 0 });
     const loads = { mutex: none(), rw_lock: none(), semaphore: none(), election: none() };
     const now = this.#clock.now();
-    for (const { kind, since } of this.#held.values()) {
+    for (const { kind, since, entry } of this.#held.values()) {
       const load = loads[kind];
-      if (load.held === 0) load.oldestHoldMs = now - since;
+      if (!isExpiring(entry)) load.oldestHoldMs = Math.max(load.oldestHoldMs, now - since);
       load.held += 1;
     }
     for (const { kind, since } of this.#waiting.values()) {
@@ -191,15 +200,15 @@ export class GrantStats {
     if (waiter !== undefined && loss === undefined) this.listener?.onWithdrawn(waiter.entry, command);
     if (held !== undefined && command.kind === 'leaseExpire') this.listener?.onExpired(held, command);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
-    if (held !== undefined) this.#remember({ held: withFewNames(held), until: now, end: loss ?? 'released' });
+    const end = loss ?? (command.kind === 'clusterTime' ? 'durationOver' : 'released');
+    if (held !== undefined) this.#remember({ held: withFewNames(held), until: now, end });
     if (!isKnown || !isCounted) return;
-    const cause = loss === 'expired' || loss === 'forced' ? loss : 'released';
-    this.ended[held === undefined ? 'gave_up' : cause] += 1;
+    this.ended[held === undefined ? 'gave_up' : END_CAUSES[end]] += 1;
     if (held !== undefined) this.holds[held.kind].add((now - held.since) / 1000);
   }
 
   #remember(ended: Ended): void {
-    if (ended.end === 'released') {
+    if (ended.end === 'released' || ended.end === 'durationOver') {
       this.#released[this.#releasedCount % RELEASED_MAX] = ended;
       this.#releasedCount += 1;
     } else if (this.#lost.push(ended) >= LOST_MAX) {

@@ -76,7 +76,11 @@ function addGrants(metrics: MetricSet, { node, grants }: Sources): void {
     );
   add('quorate_grants_held', 'Locks, semaphore permits and election leaderships held.', ({ held }) => held);
   add('quorate_grants_waiting', 'Acquire requests waiting for a grant.', ({ waiting }) => waiting);
-  add('quorate_grant_oldest_hold_seconds', 'Age of the oldest held grant.', ({ oldestHoldMs: ms }) => ms / 1000);
+  add(
+    'quorate_grant_oldest_hold_seconds',
+    'Age of the oldest held grant that has no duration.',
+    ({ oldestHoldMs: ms }) => ms / 1000,
+  );
   add('quorate_grant_oldest_wait_seconds', 'Age of the oldest waiting request.', ({ oldestWaitMs: ms }) => ms / 1000);
   metrics.histograms('quorate_grant_wait_seconds', 'Time that successful acquire requests waited.', () =>
     byLabel('kind', grants.waits),

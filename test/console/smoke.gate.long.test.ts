@@ -37,4 +37,26 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await expect.poll(async () => (await client.kv.get('greeting'))?.text()).toBe('goodbye');
     expect(errors).toEqual([]);
   });
+
+  it('shows the owner of an expiring lock as text, and releases the lock by force', async () => {
+    const [endpoint = ''] = cluster().endpoints;
+    const client = await connect(endpoint);
+    onTestFinished(() => client.close());
+    const owner = '<b>checkout</b>';
+    const lock = await client.mutex('order').acquire({ duration: 2.5 * 86_400_000 - 1_000, owner });
+    const browser = await launch();
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    const row = page.getByRole('row').filter({ hasText: owner }).filter({ hasText: '2d11h' });
+
+    await open(page, endpoint, 'locks');
+    await row.getByRole('link', { name: 'order' }).click();
+    await row.getByRole('button', { name: 'Force release' }).click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('textbox').fill('mutex/order');
+    await dialog.getByRole('button', { name: 'Force release' }).click();
+    await page.getByRole('cell', { name: 'forced' }).waitFor();
+    await expect.poll(() => lock.state).toBe('lost');
+  });
 });

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { SUBSCRIBERS_MAX, WATCHES_MAX } from '../../client/core/capacity.js';
+import { DURATION_MS_MAX } from '../../common/lock-duration.js';
 import { optionsSchema } from '../../server/config/config-options.js';
 import { HEAP_FULL, HEAP_GUARANTEED, REQUEST_SHARES, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
 import { LIMITS } from '../../server/node/limits.js';
@@ -134,6 +135,8 @@ const expected: Record<string, () => number[]> = {
   'Holders and waiters per name': () => [grants.ENTRIES_PER_NAME_MAX],
   'Holders and waiters per lease': () => [grants.ENTRIES_PER_LEASE_MAX],
   'Holders and waiters in total': () => [constant('member/owner-limits', 'GRANT_ENTRIES_MAX')],
+  'Expiring locks and waiters': () => [grants.EXPIRING_LOCKS_MAX],
+  'Duration of an expiring lock': () => [DURATION_MS_MAX / 86_400_000],
   'Permits of a semaphore': () => [grants.GRANT_CAPACITY_MAX],
   'Owner name of a holder': () => [grants.OWNER_LENGTH_MAX],
   'Lock metadata or election value': () => [grants.GRANT_METADATA_BYTES_MAX],

@@ -26,6 +26,7 @@ export class ReportBuilder {
   readonly #caught = new CaughtErrors();
   #lockHandovers = 0;
   #locksLost = 0;
+  #hasExpiredLock = false;
   #lockSeeds = 0;
   #hasOutlastedOutage = false;
   /** The first warning of each sort. */
@@ -46,6 +47,7 @@ export class ReportBuilder {
     this.#hasOutlastedOutage ||= run.hasOutlastedOutage;
     this.#lockHandovers += run.lockHandovers;
     this.#locksLost += run.timeline.locksLost;
+    this.#hasExpiredLock ||= run.timeline.locksExpired > 0;
     for (const [sort, text] of run.warnings) this.#warn(sort, text);
   }
 
@@ -108,7 +110,8 @@ export class ReportBuilder {
       this.#warn('failCall', `no call failed, because ${coverage === undefined ? 'stepFaults is off' : cause}`);
     }
     const untestedSeeds = this.#untestedSeeds();
-    if (kinds.includes('pauseClient') && this.#lockSeeds >= LOCK_SEEDS_MIN && this.#locksLost === 0) {
+    const hasOutlastedLock = this.#locksLost > 0 || this.#hasExpiredLock;
+    if (kinds.includes('pauseClient') && this.#lockSeeds >= LOCK_SEEDS_MIN && !hasOutlastedLock) {
       this.#warn(
         'locks',
         `no lock was lost in ${this.#lockSeeds} seeds that used locks. Let the scenario run for longer than their TTL ` +

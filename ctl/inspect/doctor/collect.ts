@@ -2,7 +2,7 @@
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { toFailure } from '../../core/failure.js';
 import { findDeadlocks } from '../deadlocks.js';
-import { type Queue, readContendedQueues, describeClient } from '../grants.js';
+import { type Queue, readContendedQueues, describeClient, hasLease } from '../grants.js';
 import type { ClusterAccess } from '../cluster.js';
 import { parseLeaseId, readRenewals } from '../leases.js';
 import { readNameConflicts } from '../name-conflicts.js';
@@ -66,7 +66,7 @@ async function heldLeases(
 ): Promise<readonly HeldLease[]> {
   const leader = leaderOf(members);
   const waitedFor = queues
-    .filter(({ waitingCount, granted }) => waitingCount > 0 && granted.length > 0)
+    .filter(({ waitingCount, granted }) => waitingCount > 0 && granted.some(hasLease))
     .toSorted((a, b) => b.waitingCount - a.waitingCount)
     .slice(0, LEASES_MAX);
   if (leader === undefined || !isReachable(leader) || waitedFor.length === 0) return [];

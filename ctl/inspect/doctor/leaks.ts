@@ -15,6 +15,9 @@ const LARGE_OWNER_PART = 0.039;
 export const UNNAMED_NOTE =
   '`unnamed` can be several applications: all etcd clients, and all leases from 0.3.0 or older';
 const ON_LEASES = /^(leases|locks)/;
+const EXPIRING = 'expiring locks';
+const EXPIRING_ADVICE =
+  'make the application release its expiring locks, or shorten their duration. A restart does not end them. `quoratectl locks ls` shows their remaining times, and `quoratectl locks force` ends one';
 const OF_ONE_MEMBER = /^(watchers|streams|connections)$/;
 
 /** Returns the resources that take a large part of a member's nearly full memory. */
@@ -43,7 +46,7 @@ export function leakFindings(members: readonly MemberView[]): readonly Finding[]
     .flatMap(({ name, report }) =>
       (report?.resources ?? [])
         .filter((use) => use.isRefused || isNearLimit(use) || (isLarge(use) && usesOfTightMemory(report).includes(use)))
-        .map((use) => ({ ...use, name })),
+        .map((use) => ({ ...use, name, isExpiring: isMostlyExpiring(use, report?.resources ?? []) })),
     )
     .toSorted((a, b) => Number(a.isRefused) - Number(b.isRefused) || a.ownerCount - b.ownerCount);
   return [...new Map(uses.map((use) => [use.resource, use])).values()].map((use) => {
@@ -55,13 +58,19 @@ export function leakFindings(members: readonly MemberView[]): readonly Finding[]
       headline: `${shortName(oneLine(owner) || 'one owner')} has ${use.ownerCount} ${resource}`,
       what: `${place}${resourceText(use)}${isNearLimit(use) ? `; the limit is ${use.limit}` : ''}`,
       effect: `${use.isRefused ? 'this owner gets' : 'at the limit, a large owner gets'} no more ${resource}; owners that use little have a small reserve`,
-      advice: adviceFor(use),
+      advice: use.isExpiring ? EXPIRING_ADVICE : adviceFor(use),
     };
   });
 }
 
 function isNearLimit({ count, limit }: ResourceUse): boolean {
   return limit > 0 && count >= limit * FULL_SHARE;
+}
+
+/** Returns whether `use` counts locks, and most locks of its largest owner have no lease whose revocation would end them. */
+function isMostlyExpiring({ resource, owner, ownerCount }: ResourceUse, uses: readonly ResourceUse[]): boolean {
+  const expiring = uses.find((use) => use.resource === EXPIRING && use.owner === owner);
+  return resource.includes('locks') && expiring !== undefined && expiring.ownerCount > ownerCount / 2;
 }
 
 function adviceFor({ resource, owner }: ResourceUse): string {

@@ -1,7 +1,7 @@
 /** Lock checks: deadlocks, name conflicts, holders that stopped renewing their lease, and long holds. */
 import { shellWord } from '#common/format.js';
-import { deadlockText } from '../deadlocks.js';
-import { describeClient } from '../grants.js';
+import { type Deadlock, deadlockText } from '../deadlocks.js';
+import { describeClient, isExpiring } from '../grants.js';
 import { conflictText, type NameConflict } from '../name-conflicts.js';
 import { formatDuration } from '../../core/duration.js';
 import { encodeName, pluralize } from '../../output/text.js';
@@ -23,7 +23,7 @@ export function lockFindings({ queues, deadlocks, leases, conflicts }: ClusterVi
         headline: `possible deadlock of ${pluralize(deadlock.length, 'client')}`,
         subjects: deadlock.map(lockSubject),
         what: `possible deadlock: ${deadlockText(deadlock)}`,
-        effect: 'these clients wait forever, unless one of them times out or releases its lock',
+        effect: `these clients wait ${waitText(deadlock)}, unless one of them times out or releases its lock`,
         advice: `release one of the locks with ${deadlock.map(forceText).join(' or ')}, and make the programs acquire their locks together with multiLock`,
       }),
     ),
@@ -32,6 +32,8 @@ export function lockFindings({ queues, deadlocks, leases, conflicts }: ClusterVi
     ...queues
       // It is normal for election candidates and the standby consumers of a feed to wait for a long time.
       .filter(({ kind }) => kind !== 'election' && kind !== 'feed')
+      // The application has chosen how long an expiring lock lasts.
+      .filter(({ granted }) => !granted.some(isExpiring))
       .filter(({ waitingCount, granted: [holder] }) => waitingCount > 0 && (holder?.ageMs ?? 0) > HOUR_MS)
       .map(
         ({ kind, name, fullName, waitingCount, granted: [holder] }): Finding => ({
@@ -45,6 +47,11 @@ export function lockFindings({ queues, deadlocks, leases, conflicts }: ClusterVi
         }),
       ),
   ];
+}
+
+function waitText(deadlock: Deadlock): string {
+  const shortestMs = deadlock.reduce((min, { remainingMs = Infinity }) => Math.min(min, remainingMs), Infinity);
+  return shortestMs === Infinity ? 'forever' : `until one of the locks expires in ${formatDuration(shortestMs)}`;
 }
 
 /** The finding is an advisory, because the locks may protect different resources. */

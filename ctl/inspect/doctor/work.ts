@@ -109,12 +109,19 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'lock-blocked': {
     subject: 'lock',
-    describe: ({ name, short, word, count, client, token, age }) => ({
-      headline: `requests for ${short} keep timing out`,
-      what: `${pluralize(count, 'request')} for the lock ${name} timed out within ${age}, all behind its holder ${client}`,
-      effect: 'the work of these requests is not being done',
-      advice: `first check in the log of that process whether its callback still makes progress. If it does, the holder is healthy, and only works for longer than the requests wait. If it hangs, restart it or run \`quoratectl locks force ${word} --token ${token}\`. The option progressTimeout ends such a hold by itself`,
-    }),
+    describe: ({ name, short, word, count, client, token, age, owner, remainingMs }) => {
+      const force = `\`quoratectl locks force ${word} --token ${token}\``;
+      const holder = owner === undefined ? `holder ${client}` : `owner ${JSON.stringify(owner)}`;
+      return {
+        headline: `requests for ${short} keep timing out`,
+        what: `${pluralize(count, 'request')} for the lock ${name} timed out within ${age}, all behind its ${holder}`,
+        effect: 'the work of these requests is not being done',
+        advice:
+          remainingMs === undefined
+            ? `first check in the log of that process whether its callback still makes progress. If it does, the holder is healthy, and only works for longer than the requests wait. If it hangs, restart it or run ${force}. The option progressTimeout ends such a hold by itself`
+            : `the lock expires in ${formatDuration(remainingMs)}, unless its owner extends it. Restarting a process does not end it. If the work of that owner has ended, run ${force}`,
+      };
+    },
   },
   'work-stalled': {
     describe: ({ name, short, count, client, age, items }) => ({

@@ -90,7 +90,7 @@ export interface FormerHolder {
   /** When the lock was acquired and when it ended, in Unix milliseconds. */
   readonly from: number;
   readonly to: number;
-  readonly end: 'released' | 'expired' | 'revoked' | 'forced';
+  readonly end: 'released' | 'expired' | 'revoked' | 'forced' | 'durationOver';
 }
 
 export interface ClientLock {
@@ -99,6 +99,7 @@ export interface ClientLock {
   readonly token: number;
   /** The arrival number of the acquire request. */
   readonly place: number;
+  /** 0n for the holder of an expiring lock. */
   readonly lease: bigint;
   readonly ageMs: number;
 }

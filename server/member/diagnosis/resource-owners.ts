@@ -51,10 +51,10 @@ export function resourceUses(machine: StateMachine, heap: HeapAccount): readonly
     const largest = { owner: label(owner), ownerCount: own.count, isRefused };
     return [{ resource, count, limit: limit === Infinity ? 0 : limit, heapBytes, memoryRatio, ...largest }];
   };
-  const { leases, entries, names, sessions } = STATE_LIMITS;
+  const { leases, entries, names, expiring, sessions } = STATE_LIMITS;
   const locks = names.count(machine) >= names.limit / 2 ? names : entries;
   return [
-    ...[leases, locks, sessions].flatMap((one) =>
+    ...[leases, locks, expiring, sessions].flatMap((one) =>
       useOf(one.resource, one.count(machine), one.limit, one.tally(machine), (owner) => labelOf(machine, owner)),
     ),
     ...Object.entries(heap.owners).flatMap(([name, tally]) =>
@@ -70,6 +70,7 @@ export function ownedLeases(machine: StateMachine, label: string, idsOnly: boole
   const someKeys: ByteString[] = [];
   const someLocks: ByteString[] = [];
   let keys = 0;
+  let locks = 0;
   for (const lease of leases.all()) {
     if (ownerOfLease(lease) !== owner) continue;
     if (ids.length < LISTED_LEASES_MAX) ids.push(lease.id);
@@ -77,11 +78,12 @@ export function ownedLeases(machine: StateMachine, label: string, idsOnly: boole
     if (idsOnly) continue;
     keys += leases.keyCount(lease.id);
     if (someKeys.length < Math.min(keys, EXAMPLES_MAX)) addExamples(someKeys, leases.keysOf(lease.id));
-    if (someLocks.length < Math.min(grants.owners.of(owner).count, EXAMPLES_MAX))
-      addExamples(someLocks, withoutAliases(machine, lease.id, grants.namesOnLease(lease.id)));
+    if (grants.onLease(lease.id) === 0) continue;
+    const names = grants.namesOnLease(lease.id);
+    locks += names.length;
+    if (someLocks.length < EXAMPLES_MAX) addExamples(someLocks, withoutAliases(machine, lease.id, names));
   }
-  const counts = { leases: leases.owners.of(owner).count, keys, locks: grants.owners.of(owner).count };
-  return { ids, ...counts, someKeys, someLocks };
+  return { ids, leases: leases.owners.of(owner).count, keys, locks, someKeys, someLocks };
 }
 
 function addExamples(examples: ByteString[], names: readonly ByteString[]): void {

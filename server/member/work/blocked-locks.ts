@@ -7,14 +7,15 @@ import { BLOCKED_MS, SERIES_GAP_MS } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Command } from '../../state/model/command.js';
-import { type GrantEntry, hasToken, isHeld } from '../../state/model/grant-entry.js';
+import { type GrantEntry, hasToken, isHeld, remainingMsOf } from '../../state/model/grant-entry.js';
+import type { StateMachine } from '../../state/state-machine.js';
 import { type LockRecipe, recipeOfLock } from '../../stats/lock-recipes.js';
 import { NamedRecords } from './named-records.js';
 import type { Outcome } from './outcome.js';
-import { clientOf, lockObject, type StuckWork, type WorkState } from './work-state.js';
+import { clientOf, lockObject, type StuckWork } from './work-state.js';
 
 export interface BlockedLocksDeps {
-  readonly node: Pick<WorkState, 'machine'>;
+  readonly node: { readonly machine: Pick<StateMachine, 'grants' | 'sessions'> };
   readonly clock: Pick<Clock, 'now'>;
 }
 
@@ -77,8 +78,10 @@ export class BlockedLocks {
       const { token, count, startedAt, lastAt } = series;
       if (holder === undefined || !this.#continues(series, holder)) this.#series.delete(name);
       else if (lastAt - startedAt >= BLOCKED_MS && count >= TIMEOUTS_MIN) {
-        const client = clientOf(holder);
-        problems.push({ code: 'lock-blocked', count, ageMs: now - startedAt, client, token, ...lockObject(name) });
+        const remainingMs = remainingMsOf(holder, this.#deps.node.machine.sessions.timeMs);
+        const expiry = remainingMs === undefined ? undefined : { owner: holder.owner, remainingMs };
+        const facts = { count, ageMs: now - startedAt, client: clientOf(holder), token, expiry };
+        problems.push({ code: 'lock-blocked', ...facts, ...lockObject(name) });
       }
     }
     return problems;

@@ -45,6 +45,7 @@ export interface Problem {
   readonly subject?: Subject;
   readonly items?: readonly ProblemItem[];
   readonly token?: number;
+  readonly expiry?: { readonly owner: string; readonly remainingMs: number } | undefined;
   /** A prefix outside the object's own keys, about which the problem reveals something. */
   readonly reveals?: ByteString;
 }

@@ -92,6 +92,7 @@ function toWire(work: StuckWork, shares: number): WireStuckWork {
     error,
     subject,
     token: BigInt(token),
+    ...work.expiry,
     items: itemsToWire(work, shares),
   };
 }

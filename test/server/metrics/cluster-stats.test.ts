@@ -71,7 +71,7 @@ describe('GrantStats (lock metrics)', () => {
     expect([grants.holds.mutex.count, grants.holds.mutex.sum]).toEqual([1, 5]);
     apply(release('three'));
     apply({ kind: 'leaseExpire', term: 1, leases: [{ id: 2n, grantedIndex: 2 }] });
-    expect(grants.ended).toEqual({ released: 1, expired: 1, forced: 0, gave_up: 1 });
+    expect(grants.ended).toEqual({ released: 1, expired: 1, forced: 0, duration_over: 0, gave_up: 1 });
     expect(grants.load().mutex).toEqual({ held: 0, waiting: 0, oldestHoldMs: 0, oldestWaitMs: 0 });
   });
 

@@ -194,8 +194,8 @@ export interface FailedCheck {
 /** The use of one limited resource, and its largest owner. */
 export interface ResourceUse {
   /**
-   * The cluster's `leases`, `sessions`, and `locks and waiters` or, near the limit on names, `locks`. Or this member's
-   * `watchers`, `streams` and `connections`.
+   * The cluster's `leases`, `sessions`, and `locks and waiters` or, near the limit on names, `locks`, of which
+   * `expiring locks` are a part. Or this member's `watchers`, `streams` and `connections`.
    */
   resource: string;
   /** The number in use. */
@@ -468,6 +468,12 @@ export interface StuckWork {
     | undefined;
   /** The failing or stalled partitions. A response has at most 1,000 of them. Since 0.10.0. */
   items: StuckItem[];
+  /** For `lock-blocked`, the owner ID of a holder whose lock expires. Since 0.10.0. */
+  owner?:
+    | string
+    | undefined;
+  /** The remaining time of that lock, within a second. */
+  remainingMs?: number | undefined;
 }
 
 /** One of the partitions that a problem concerns. */
@@ -3032,6 +3038,8 @@ function createBaseStuckWork(): StuckWork {
     subject: undefined,
     token: undefined,
     items: [],
+    owner: undefined,
+    remainingMs: undefined,
   };
 }
 
@@ -3072,6 +3080,12 @@ export const StuckWork: MessageFns<StuckWork> = {
     }
     for (const v of message.items) {
       StuckItem.encode(v!, writer.uint32(82).fork()).join();
+    }
+    if (message.owner !== undefined) {
+      writer.uint32(98).string(message.owner);
+    }
+    if (message.remainingMs !== undefined) {
+      writer.uint32(104).uint32(message.remainingMs);
     }
     return writer;
   },
@@ -3169,6 +3183,22 @@ export const StuckWork: MessageFns<StuckWork> = {
             message.items.push(StuckItem.decode(reader, reader.uint32()));
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.remainingMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3196,6 +3226,8 @@ export const StuckWork: MessageFns<StuckWork> = {
     message.subject = object.subject ?? undefined;
     message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : undefined;
     message.items = object.items?.map((e) => StuckItem.fromPartial(e)) || [];
+    message.owner = object.owner ?? undefined;
+    message.remainingMs = object.remainingMs ?? undefined;
     return message;
   },
 };
