@@ -157,7 +157,7 @@ const expected: Record<string, () => number[]> = {
   'Watches per client, including those of recipes': () => [WATCHES_MAX],
   'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],
   'Address and metadata of an instance': () => [constant('recipes/registry', 'RECORD_BYTES_MAX', 'common')],
-  'Partitions per name': () => [constant('recipes/partitions', 'PARTITIONS_MAX', 'common')],
+  'Partitions per name': () => [constant('recipes/sets', 'PARTITIONS_MAX', 'common')],
   'Size of a job': () => [constant('recipes/queue', 'PAYLOAD_BYTES_MAX', 'common')],
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
   'Concurrency of a queue consumer': () => [constant('recipes/queue/queue', 'CONCURRENCY_MAX', 'client')],
