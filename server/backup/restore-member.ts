@@ -20,6 +20,7 @@ import {
   writeIdentity,
 } from '../storage/data-dir/identity.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
+import { restoreGrant } from './restored-locks.js';
 
 /** The lowest feature level of a restored cluster. It covers the members and users of any backup, also of etcd's. */
 const RESTORED_LEVEL_MIN = 4;
@@ -27,7 +28,7 @@ const RESTORED_LEVEL_MIN = 4;
 /** Size of a write batch. With smaller batches, the engine and this process wait for each other more often. */
 const BATCH_BYTES = 4 * 1024 * 1024;
 
-export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'> {
+export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex' | 'restoreGrant'> {
   readonly backup: BoltReader;
   /** Creates an unopened engine for the data directory. Closing that engine makes all of its writes durable. */
   readonly newEngine: () => Engine;
@@ -138,7 +139,7 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const pipeline = new WritePipeline(engine, 1);
   const batch: EngineOp[] = [];
   let bytes = 0;
-  const restored = await restoreState(backup, { ...options, startIndex }, async (writes) => {
+  const restored = await restoreState(backup, { ...options, startIndex, restoreGrant }, async (writes) => {
     for (const write of writes) {
       options.onWrite?.(write);
       const op = stateOp(FIRST_GENERATION, write);

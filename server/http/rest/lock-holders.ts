@@ -3,7 +3,7 @@ import { LeaseDefinition, LeaseTimeToLiveRequest } from '@quorate/proto/etcd/lea
 import { REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import { AS_MEMBER } from '../../member/member.js';
-import { type GrantEntry, isHeld } from '../../state/model/grant-entry.js';
+import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { LockDeps } from './attempts.js';
 import type { Calls } from './calls.js';
 import { assertMayHold, type Names, namesFor } from './lock-names.js';
@@ -47,7 +47,7 @@ async function readHolder(
   await assertMayHold(auth, caller, names.own);
   for (const name of await namesFor(auth, caller, names)) {
     const { queues } = await grants.describe({ key: byteStringFrom(name), rangeEnd: '' }, 1, AS_MEMBER);
-    const holder = queues[0]?.granted.find((entry) => isHeld(entry) && matches(entry));
+    const holder = queues[0]?.granted.find((entry) => entry.barsUntilMs === 0 && matches(entry));
     if (holder !== undefined) return holder;
   }
   return undefined;

@@ -16,12 +16,12 @@ import {
 import type { Logger } from '../../lib/logger.js';
 import { AS_MEMBER } from '../../member/member.js';
 import { audit } from '../../rpc/call/audit.js';
-import { type GrantEntry, isAttached } from '../../state/model/grant-entry.js';
+import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { type Exchange, reply } from '../reply.js';
 import { text } from '../routes.js';
 import { acquireLock, type HeldLock } from './acquisition.js';
 import type { LockDeps } from './attempts.js';
-import { CallFailed, type Calls, failedWith } from './calls.js';
+import { CallFailed, type Calls } from './calls.js';
 import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
 import { findHolder, isRestHolder } from './lock-holders.js';
 import { revokeWithRetry } from './lock-leases.js';
@@ -61,39 +61,29 @@ export async function renewLock(exchange: Exchange, target: Target, calls: Calls
 /** Revokes a lease that `takeLock` has created. Any other lease may have further locks, so only the named lock ends. */
 export async function releaseLock(exchange: Exchange, target: Target, calls: Calls, deps: ReleaseDeps): Promise<void> {
   const holder = await holderOnLease(target, calls, deps);
-  const isReleased =
-    holder !== undefined && (await (isRestHolder(holder) ? revoke(calls, holder) : evict(calls, deps, holder)));
-  if (isReleased) exchange.response.writeHead(204).end();
-  else notHeld(exchange);
-}
-
-async function revoke(calls: Calls, { lease }: GrantEntry): Promise<true> {
-  await calls.unary(LeaseDefinition, leaseRevoke, LeaseRevokeRequest.create({ ID: lease }));
-  return true;
+  if (holder === undefined) {
+    notHeld(exchange);
+    return;
+  }
+  if (isRestHolder(holder))
+    await calls.unary(LeaseDefinition, leaseRevoke, LeaseRevokeRequest.create({ ID: holder.lease }));
+  else await evict(calls, deps, holder);
+  exchange.response.writeHead(204).end();
 }
 
 /**
  * Ends a lock as a forced release does, because its holder may still be working: the holder is notified, and its lock-delay
- * applies. The caller needs only the permission to release the lock. Returns false if the lock has ended meanwhile.
+ * applies. The caller needs only the permission to release the lock. Rejects with GRANT_NOT_FOUND if it has ended.
  */
-async function evict({ credentials }: Calls, deps: ReleaseDeps, holder: GrantEntry): Promise<boolean> {
+async function evict({ credentials }: Calls, deps: ReleaseDeps, holder: GrantEntry): Promise<void> {
   const { auth, grants, logger } = deps;
-  const {
-    attempt,
-    token,
-    names: [name = ''],
-  } = holder;
+  const { attempt, token, names } = holder;
+  const [name = ''] = names;
   const caller = auth.callerOf(credentials);
   await auth.allow({ kind: 'grantRelease', attempt, to: '' }, { caller });
-  try {
-    await grants.force({ kind: 'grantForce', name, token }, AS_MEMBER);
-  } catch (error) {
-    if (failedWith(error, 'GRANT_NOT_FOUND')) return false;
-    throw error;
-  }
+  await grants.force({ kind: 'grantForce', name, token }, AS_MEMBER);
   const target = Buffer.from(name, 'latin1').toString();
   audit(logger, { path: 'DELETE /locks', user: auth.nameOf(caller), credentials, target }, 'done');
-  return true;
 }
 
 /** Responds with the holders of a lock and the number of waiters. */
@@ -116,7 +106,8 @@ function holderOnLease(target: Target, calls: Calls, deps: LockDeps): Promise<Gr
   target.allowOnly('lease', 'owner', 'namespace');
   const lease = target.lease();
   if (lease === undefined) throw new BadRequest('lease: required; pass the lease ID that was returned with the lock');
-  return findHolder(calls, deps, lockNames(target), (holder) => isAttached(holder) && holder.lease === lease);
+  // The holder of an expiring lock has the lease ID 0.
+  return findHolder(calls, deps, lockNames(target), (holder) => lease !== 0n && holder.lease === lease);
 }
 
 function notHeld(exchange: Exchange): void {

@@ -4,9 +4,7 @@
  */
 import { formatId } from '#common/format.js';
 import { assert } from '#common/assert.js';
-import type { Owner } from '../../lib/owners.js';
 import type { AuthRecord } from '../../state/model/auth-records.js';
-import { isExpiring } from '../../state/model/grant-entry.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { SessionRecord } from '../../state/session/session-table.js';
 import { stateRange } from '../codec/keys.js';
@@ -118,10 +116,12 @@ async function* slicesOf(records: StateScan, clusterId: bigint, isSizingPass: bo
   yield* slices('lease', () => records.nextLeases(SLICE_RECORDS), leaseElement);
   yield [OWN_BUCKET, [appliedElement(records.applied)]];
   yield* ownSlices(() => records.nextSessions(SLICE_RECORDS));
-  const accounts = new Set<Owner>();
+  // The users and clients that expiring locks count for.
+  const accounts = new Set<unknown>();
   yield* ownSlices(async () => {
     const grants = await records.nextGrants(SLICE_RECORDS);
-    for (const each of grants) if (each.kind === 'putGrant' && isExpiring(each.entry)) accounts.add(each.entry.account);
+    for (const each of grants)
+      if (each.kind === 'putGrant' && 'account' in each.entry) accounts.add(each.entry.account);
     return grants;
   });
   const auth: AuthRecord[] = [];

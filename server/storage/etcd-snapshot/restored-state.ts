@@ -8,6 +8,7 @@ import { FEATURE_LEVEL } from '../../lib/feature-level.js';
 import { safeInteger } from '../../lib/integers.js';
 import { LargeMap } from '../../lib/large-map.js';
 import type { UserRecord } from '../../state/model/auth-records.js';
+import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/model/result.js';
 import { bumpedCounter, counterWrites, NUMBER_MAX, RECOVERY_BUMP_MIN } from '../counter-bump.js';
 import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.js';
@@ -16,7 +17,6 @@ import type { LeafElement } from './bolt-page.js';
 import { type BoltReader, readAs } from './bolt-reader.js';
 import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.js';
 import { formerUserIds, ownRecords } from './own-state.js';
-import { restoredHolder, shouldRestore } from './restored-locks.js';
 
 export interface RestoreOptions {
   /**
@@ -35,6 +35,14 @@ export interface RestoreOptions {
   readonly newKey: () => ByteString;
   /** Attaches `key` to `lease`, or detaches it for 0n. Returns false if the lease has reached its key limit. */
   readonly attachLease: (key: ByteString, lease: bigint) => boolean;
+  /** Returns a holder or waiter as the restored cluster stores it, or undefined to drop it. */
+  readonly restoreGrant: (entry: GrantEntry, ids: RestoredIds) => GrantEntry | undefined;
+}
+
+export interface RestoredIds {
+  readonly leases: ReadonlySet<bigint>;
+  /** The new IDs of the users who hold expiring locks, by their IDs in the original cluster. */
+  readonly userIds: ReadonlyMap<number, number>;
 }
 
 export interface RestoredState {
@@ -90,8 +98,9 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   // So these counters are raised even if the restore keeps the revision.
   const bumped = (last: number): number =>
     checkedNumber(bumpedCounter(Math.max(last, found.revision), options.nowMs, options.bumpRevision), last);
-  const userIds = newUserIds(backup, options.lastReservedId);
-  const own = await restoreOwnState(backup, { leases, userIds, bumped, isCurrent: history.isCurrent }, write);
+  const ids = { leases, userIds: newUserIds(backup, options.lastReservedId) };
+  const convert = (entry: GrantEntry): GrantEntry | undefined => options.restoreGrant(entry, ids);
+  const own = await restoreOwnState(backup, { convert, bumped, isCurrent: history.isCurrent }, write);
   const users = await restoreUsers(backup, options, write);
   const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks: own.locks };
   const warnings = [...history.warnings, ...own.warnings];
@@ -244,8 +253,7 @@ class RestoredHistory {
 }
 
 interface OwnStateDeps {
-  readonly leases: ReadonlySet<bigint>;
-  readonly userIds: ReadonlyMap<number, number>;
+  readonly convert: (entry: GrantEntry) => GrantEntry | undefined;
   /** Returns a counter from the backup, raised above any value that the old cluster may have issued since. */
   readonly bumped: (number: number) => number;
   readonly isCurrent: RestoredHistory['isCurrent'];
@@ -254,7 +262,7 @@ interface OwnStateDeps {
 /** Restores the counters of sessions and locks, and the held locks. Returns the number of holders and the feature level. */
 async function restoreOwnState(
   backup: BoltReader,
-  { leases, userIds, bumped, isCurrent }: OwnStateDeps,
+  { convert, bumped, isCurrent }: OwnStateDeps,
   write: Write,
 ): Promise<Pick<RestoredState, 'level' | 'warnings'> & { readonly locks: number }> {
   let level = 0;
@@ -262,7 +270,6 @@ async function restoreOwnState(
   let grants: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
   let areGrantsCurrent = false;
   let locks = 0;
-  let staleLocks = 0;
   for (const record of ownRecords(backup)) {
     if (record.kind === 'applied') {
       if (record.applied.level > FEATURE_LEVEL) {
@@ -273,20 +280,20 @@ async function restoreOwnState(
       areGrantsCurrent = isCurrent(record.applied);
     } else if (record.kind === 'sessionClock') sessions = record.clock;
     else if (record.kind === 'grantClock') grants = record.clock;
-    else if (!shouldRestore(record.entry, leases)) continue;
-    else if (!areGrantsCurrent) staleLocks += 1;
     else {
+      const entry = convert(record.entry);
+      if (entry === undefined) continue;
       locks += 1;
-      await write([{ kind: 'putGrant', entry: restoredHolder(record.entry, userIds) }]);
+      if (areGrantsCurrent) await write([{ kind: 'putGrant', entry }]);
     }
   }
   await write(counterWrites(sessions, grants, bumped));
-  const warning = `${staleLocks} locks are dropped, because etcd has run on this data and has not kept them up to date`;
-  return { locks, level, warnings: staleLocks === 0 ? [] : [warning] };
+  if (areGrantsCurrent || locks === 0) return { locks, level, warnings: [] };
+  const warning = `${locks} locks are dropped, because etcd has run on this data and has not kept them up to date`;
+  return { locks: 0, level, warnings: [warning] };
 }
 
-/** Returns the new IDs of the users who hold expiring locks, by their IDs in the original cluster. */
-function newUserIds(backup: BoltReader, lastReservedId: number): ReadonlyMap<number, number> {
+function newUserIds(backup: BoltReader, lastReservedId: number): RestoredIds['userIds'] {
   const formerIds = formerUserIds(backup);
   const ids = new Map<number, number>();
   for (const users of formerIds.size === 0 ? [] : usersIn(backup, lastReservedId)) {

@@ -62,21 +62,26 @@ describe.runIf(requirePeer('quorate'))('DELETE /locks/NAME with the lease of an 
 
 describe('DELETE /locks/NAME with the lease that POST has created', () => {
   it('revokes the lease with its keys', async () => {
-    const { http, node } = await serveMember();
-    const { lease } = JSON.parse((await http('/locks/a', { method: 'POST' })).body) as Lock;
-    await http(`/kv/key?lease=${lease}`, { method: 'PUT' });
+    const member = await serveMember();
+    const { lease } = JSON.parse((await member.http('/locks/a', { method: 'POST' })).body) as Lock;
+    await member.http(`/kv/key?lease=${lease}`, { method: 'PUT' });
     expect([
-      (await http('/kv/key')).status,
-      (await http(`/locks/a?lease=${lease}`, { method: 'DELETE' })).status,
+      (await member.http('/kv/key')).status,
+      (await member.http(`/locks/a?lease=${lease}`, { method: 'DELETE' })).status,
     ]).toEqual([200, 204]);
-    expect([(await http('/kv/key')).status, node.machine.leases.size]).toEqual([404, 0]);
+    expect([(await member.http('/kv/key')).status, member.node.machine.leases.size]).toEqual([404, 0]);
   });
 
   it('also does so if a member of 0.2.0 has served the POST', async () => {
-    const { http, node, leases, grants } = await serveMember();
-    await leases.grant({ id: 7n, ttl: 60n });
-    await grants.acquire(acquire(crypto.randomUUID(), 7n, { names: ['a', 'mutex/a'], metadata: 'curl/8.5.0 at ::1' }));
-    expect([(await http('/locks/a?lease=7', { method: 'DELETE' })).status, node.machine.leases.size]).toEqual([204, 0]);
+    const member = await serveMember();
+    await member.leases.grant({ id: 7n, ttl: 60n });
+    await member.grants.acquire(
+      acquire(crypto.randomUUID(), 7n, { names: ['a', 'mutex/a'], metadata: 'curl/8.5.0 at ::1' }),
+    );
+    expect([
+      (await member.http('/locks/a?lease=7', { method: 'DELETE' })).status,
+      member.node.machine.leases.size,
+    ]).toEqual([204, 0]);
   });
 });
 

@@ -6,18 +6,15 @@ import {
   isExpiring,
   isHeld,
   withDuration,
-} from '../../state/model/grant-entry.js';
+} from '../state/model/grant-entry.js';
+import type { RestoredIds } from '../storage/etcd-snapshot/restored-state.js';
 
 /**
- * Returns whether to restore an acquire request: true if it holds its lock under an existing lease or for a duration, or
- * still blocks the lock during its lock-delay. Waiting requests are dropped, so their clients must retry.
+ * Keeps an acquire request that holds its lock under an existing lease or for a duration, or that still blocks the lock
+ * during its lock-delay. Returns undefined for any other, so the clients of waiting requests must retry.
  */
-export function shouldRestore(entry: GrantEntry, leases: ReadonlySet<bigint>): boolean {
-  return entry.token > 0 && (!isAttached(entry) || leases.has(entry.lease));
-}
-
-/** Returns a holder as the restored cluster stores it. `userIds` has the new ID of each user by its former one. */
-export function restoredHolder(entry: GrantEntry, userIds: ReadonlyMap<number, number>): GrantEntry {
+export function restoreGrant(entry: GrantEntry, { leases, userIds }: RestoredIds): GrantEntry | undefined {
+  if (entry.token === 0 || (isAttached(entry) && !leases.has(entry.lease))) return undefined;
   // Without its owner ID, a new request by the former holder is queued instead of rejected as a self-deadlock. The lock
   // stays held until its lease ends.
   if (!isExpiring(entry)) return { ...entry, owner: '' };
