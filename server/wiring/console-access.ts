@@ -14,7 +14,7 @@ import { outcomeToError } from '../member/requests.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
 import { withoutAliases } from '../member/diagnosis/lock-aliases.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { audit } from '../rpc/call/audit.js';
+import { audit } from '../member/auth/audit.js';
 import { addressOn, credentialsIn } from '../rpc/call/credentials.js';
 import type { InProcessTransport } from '../rpc/call/in-process.js';
 import type { StartGate } from '../rpc/call/start-gate.js';

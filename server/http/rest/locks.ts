@@ -15,7 +15,7 @@ import {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import type { Logger } from '../../lib/logger.js';
 import { AS_MEMBER } from '../../member/member.js';
-import { audit } from '../../rpc/call/audit.js';
+import { audit } from '../../member/auth/audit.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { type Exchange, reply } from '../reply.js';
 import { text } from '../routes.js';

@@ -5,7 +5,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
 import { etcdClusterVersion } from '../../member/etcd-version.js';
 import type { Admin, Backup } from '../../member/member.js';
-import { audit } from '../call/audit.js';
+import { audit } from '../../member/auth/audit.js';
 import { withRequest } from '../call/message-stream.js';
 import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.js';
 import { methodPath } from '../call/registry.js';

@@ -15,7 +15,7 @@ import type { AuthMember, Credentials } from '../../member/auth/auth-member.js';
 import type { Member, RequestOptions } from '../../member/member.js';
 import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, NOBODY } from '../../state/model/caller.js';
-import { audit } from './audit.js';
+import { audit } from '../../member/auth/audit.js';
 import { type MethodRegistry, methodPath } from './registry.js';
 import { decodeMessage, encodeMessage, type MessageType } from '../framing/codec.js';
 import { wireStatusOf, type WireStatus } from './errors.js';

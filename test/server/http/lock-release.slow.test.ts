@@ -1,5 +1,6 @@
 /** A REST request that names one lock and a lease. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { silentLogger } from '../../../server/lib/logger.js';
 import { startTimedMember } from '../../console/timed-member.js';
 import { requirePeer } from '../../harness/etcd.js';
 import { serveMember } from '../rpc/served-member.js';
@@ -58,6 +59,16 @@ describe.runIf(requirePeer('quorate'))('DELETE /locks/NAME with the lease of an 
       statuses.push((await send('DELETE', `/locks/${name}?lease=${lease}`, token)).status);
     expect(statuses).toEqual([403, 403, 204]);
   });
+});
+
+it('DELETE /locks/NAME logs an audit line when it takes the lock from another client', async () => {
+  const info = vi.spyOn(silentLogger, 'info');
+  onTestFinished(() => info.mockRestore());
+  const member = await serveMember();
+  await member.leases.grant({ id: 7n, ttl: 60n });
+  await member.grants.acquire(acquire('sdk', 7n, { names: ['mutex/a'] }));
+  await member.http('/locks/a?lease=7', { method: 'DELETE' });
+  expect(info).toHaveBeenCalledWith('audit', expect.objectContaining({ call: 'DELETE /locks', target: 'mutex/a' }));
 });
 
 describe('DELETE /locks/NAME with the lease that POST has created', () => {

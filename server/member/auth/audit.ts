@@ -1,10 +1,10 @@
 /**
  * The audit log: one line for each backup, each action of the web console, each forced release over REST, and each call that
- * access-rules.ts marks as a `change`.
+ * rpc/access-rules.ts marks as a `change`.
  */
 import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
-import type { Credentials } from '../../member/auth/auth-member.js';
+import type { Credentials } from './auth-member.js';
 
 export interface AuditedCall {
   /** The gRPC method path: `/package.Service/Method`, `/console/ACTION`, or `DELETE /locks`. */
