@@ -1,4 +1,6 @@
+import { nextSerial } from '../../core/error-origin.js';
 import type { Timer } from '../../lib/clock.js';
+import { carriedCauses } from '../runtime/error-causes.js';
 import type { RunnerDeps } from '../runtime/runner.js';
 import type { Outcome } from '../runtime/work-reports.js';
 import type { Grant } from './grant.js';
@@ -15,7 +17,8 @@ export class TermReport {
   readonly #deps: RunnerDeps;
   readonly #grant: Grant;
   readonly #startedAt: number;
-  #isSent = false;
+  readonly #serial = nextSerial();
+  #isDecided = false;
   #hanging: Timer | undefined;
 
   constructor(deps: RunnerDeps, grant: Grant, term: object) {
@@ -25,8 +28,10 @@ export class TermReport {
     this.#startedAt = deps.clock.now();
   }
 
+  /** An error that an outage has caused is no failure of the work, and is not reported. */
   failed(error: unknown): void {
-    this.#send({ kind: 'term-failed', error, durationMs: this.#deps.clock.now() - this.#startedAt });
+    if (carriedCauses(this.#deps, error, this.#grant.heldOn, this.#serial).includes('outage')) this.#isDecided = true;
+    else this.#send({ kind: 'term-failed', error, durationMs: this.#deps.clock.now() - this.#startedAt });
   }
 
   /** The report is repeated until `ended`, because the callback keeps this client out of the election. */
@@ -46,8 +51,8 @@ export class TermReport {
   }
 
   #send(outcome: Omit<Outcome, 'name' | 'token'>): void {
-    if (this.#isSent) return;
-    this.#isSent = true;
+    if (this.#isDecided) return;
+    this.#isDecided = true;
     this.#deps.reports?.add({ ...outcome, name: this.#grant.firstName, token: this.#grant.token });
   }
 }
