@@ -150,9 +150,13 @@ function openRunOf(state: PieceState, piece: Piece, record: PieceRecord, now: nu
 }
 
 function failingOf(state: PieceState, { kind, name, records }: Group, now: number): readonly Failing[] {
-  return [...records].flatMap(([item, { history, blame }]) => {
-    const isRunning = ownershipOf(state, { kind, name, item }) !== undefined;
-    const { series, isFailing } = judge(history, { now, isRunning });
+  return [...records].flatMap(([item, record]) => {
+    const { history, blame } = record;
+    const piece = { kind, name, item };
+    // Reports about earlier runs can have created the record since the last call of `observe`.
+    const open = openRunOf(state, piece, record, now);
+    const isRunning = ownershipOf(state, piece) !== undefined;
+    const { series, isFailing } = judge(open === undefined ? history : withRun(history, open), { now, isRunning });
     if (series === undefined || !isFailing) return [];
     const { holder, token } = series.newest;
     const isUnreported = holder !== undefined && token !== blame?.token;

@@ -101,10 +101,9 @@ function merge(same: KeptRun | undefined, run: Run): KeptRun {
   const isLong = ms >= SERIES_GAP_MS;
   if (same === undefined || run.end === 'open' || isLong) return { ...run, isLong, lastedMs: isLong ? 0 : ms };
   return {
-    ...run,
-    startedAt: same.startedAt,
     // Only errors repeat under one token, so any other run is a repeated report.
-    endedAt: run.end === 'error' ? run.endedAt : same.endedAt,
+    ...(run.end === 'error' ? run : same),
+    startedAt: same.startedAt,
     failures: Math.max(same.failures ?? 1, run.failures ?? 1),
     lastedMs: Math.max(same.lastedMs, ms),
     isLong: same.isLong,

@@ -114,6 +114,12 @@ describe('the history of runs', () => {
     expect(countOf({ failures: 3 }, { failures: 1, endedAt: 600_000 }, { failures: 2 })).toBe(2);
   });
 
+  it('keeps the delay of a stall whose report is repeated after its term', () => {
+    const stall: Run = { token: 1, end: 'stall', startedAt: 0, endedAt: 0, delayMs: 300_000 };
+    const history = [stall, { ...stall, startedAt: 310_000, endedAt: 310_000, delayMs: 0 }].reduce(withRun, NO_RUNS);
+    expect([359_000, 360_000].map((now) => judge(history, { now, isRunning: false }).isFailing)).toEqual([false, true]);
+  });
+
   it('takes back the expiries of returned clients', () => {
     const { runs, moment } = play('death 1, death 1, death 1');
     const history = withoutExpiries(runs.reduce(withRun, NO_RUNS), new Set([2n]));
