@@ -38,17 +38,18 @@ export function simulatorStep(seed: number, minutes: number): Step {
   };
 }
 
-export function programsStep(seed: number, minutes: number): Step {
+export function programsStep(seed: number, minutes: number, family?: 'findings'): Step {
+  const flags = family === undefined ? [] : [`--${family}`];
   return {
     name: `generated programs from the seed ${seed}`,
     args: () => [
       ...['--import', 'tsx', 'test/verification/programs/main.ts', '--seeds', '1000000', '--first', String(seed)],
-      ...['--minutes', String(Math.max(1, Math.round(minutes)))],
+      ...['--minutes', String(Math.max(1, Math.round(minutes))), ...flags],
     ],
     read: (output) => ({
       findings: [...output.matchAll(/^seed (\d+) FAILED .*$/gm)].map(([what, failed]) => ({
         what,
-        repeat: `npm run programs -- --first ${failed} --seeds 1 --shrink`,
+        repeat: [`npm run programs -- --first ${failed} --seeds 1 --shrink`, ...flags].join(' '),
       })),
       summary: /^\d+ seeds, \d+ failed.*$/m.exec(output)?.[0] ?? 'did not end',
     }),

@@ -11,7 +11,7 @@ const ANY_VALUE: StandardSchema<unknown> = {
   '~standard': { version: 1, vendor: 'programs', validate: (value) => ({ value }) },
 };
 
-export function queueOf(client: Client, { name }: Service): Queue<unknown> {
+export function queueOf(client: Client, { name }: Pick<Service, 'name'>): Queue<unknown> {
   return client.queue(name, { value: ANY_VALUE });
 }
 

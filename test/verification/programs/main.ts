@@ -4,11 +4,26 @@ import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { compare } from './baseline.js';
 import { drawPlan } from './draw.js';
+import { loadCheckedProduct } from './findings/cluster.js';
+import { drawPlan as drawFindingsPlan } from './findings/draw.js';
+import type { Plan as FindingsPlan } from './findings/plan.js';
+import { runPlan as runFindingsPlan } from './findings/run.js';
+import { shrink as shrinkFindingsPlan } from './findings/shrink.js';
 import { forRelease } from './options.js';
 import type { Plan } from './plan.js';
 import { loadProduct } from './product.js';
 import { type Result, runPlan } from './run.js';
-import { shrink } from './shrink.js';
+import { type Runner, shrink } from './shrink.js';
+import type { Finding } from './world.js';
+
+/** A kind of program, with its own plans and checks. */
+interface Family<Shape> {
+  readonly draw: (seed: number) => Shape;
+  /** Removes the parts that a checkout lacks. */
+  readonly adapt?: (plan: Shape) => Shape;
+  readonly run: (plan: Shape) => Promise<Result>;
+  readonly shrink: (plan: Shape, finding: Finding, run: Runner<Shape>) => Promise<Shape>;
+}
 
 const { values: flags } = parseArgs({
   options: {
@@ -18,6 +33,7 @@ const { values: flags } = parseArgs({
     plan: { type: 'string' },
     checkout: { type: 'string' },
     baseline: { type: 'string' },
+    findings: { type: 'boolean' },
     shrink: { type: 'boolean' },
     timeline: { type: 'boolean' },
   },
@@ -31,42 +47,61 @@ process.setSourceMapsEnabled(false);
 // All services of a process share one signal.
 setMaxListeners(0);
 
-const product = await loadProduct(flags.checkout ?? '.');
-const baseline = flags.baseline === undefined ? undefined : await loadProduct(flags.baseline);
+const checkout = flags.checkout ?? '.';
+if (flags.findings) await search(await findingsFamily());
+else await search(await contractFamily());
 
-let [done, failed, callbacks] = [0, 0, 0];
-for (; done < seeds && Date.now() < deadline; done += 1) {
-  const whole = flags.plan === undefined ? drawPlan(first + done) : readPlan(flags.plan);
-  const plan = forRelease(forRelease(whole, product.version), (baseline ?? product).version);
-  const result = await run(plan);
-  callbacks += result.callbacks;
-  if (result.findings.length > 0) failed += 1;
-  await print(plan, result);
-}
-console.log(
-  `${done} seeds, ${failed} failed, ${callbacks} callbacks, ${Math.round(process.cpuUsage().user / 1e6)} s of CPU time`,
-);
-process.exitCode = failed > 0 ? 1 : 0;
-
-function run(plan: Plan): Promise<Result> {
-  return baseline === undefined ? runPlan(product, plan) : compare(product, baseline, plan);
+async function contractFamily(): Promise<Family<Plan>> {
+  const product = await loadProduct(checkout);
+  const baseline = flags.baseline === undefined ? undefined : await loadProduct(flags.baseline);
+  return {
+    draw: drawPlan,
+    adapt: (plan) => forRelease(forRelease(plan, product.version), (baseline ?? product).version),
+    run: (plan) => (baseline === undefined ? runPlan(product, plan) : compare(product, baseline, plan)),
+    shrink,
+  };
 }
 
-async function print(plan: Plan, { findings, timeline }: Result): Promise<void> {
+async function findingsFamily(): Promise<Family<FindingsPlan>> {
+  if (flags.baseline !== undefined) throw new Error('--findings has no --baseline: use --checkout');
+  const product = await loadCheckedProduct(checkout);
+  return { draw: drawFindingsPlan, run: (plan) => runFindingsPlan(product, plan), shrink: shrinkFindingsPlan };
+}
+
+async function search<Shape extends Plan | FindingsPlan>(family: Family<Shape>): Promise<void> {
+  let [done, failed, callbacks] = [0, 0, 0];
+  for (; done < seeds && Date.now() < deadline; done += 1) {
+    const whole: Shape = flags.plan === undefined ? family.draw(first + done) : JSON.parse(planText(flags.plan));
+    const plan = family.adapt?.(whole) ?? whole;
+    const result = await family.run(plan);
+    callbacks += result.callbacks;
+    if (result.findings.length > 0) failed += 1;
+    await print(family, plan, result);
+  }
+  const seconds = Math.round(process.cpuUsage().user / 1e6);
+  console.log(`${done} seeds, ${failed} failed, ${callbacks} callbacks, ${seconds} s of CPU time`);
+  process.exitCode = failed > 0 ? 1 : 0;
+}
+
+async function print<Shape extends Plan | FindingsPlan>(
+  family: Family<Shape>,
+  plan: Shape,
+  { findings, timeline }: Result,
+): Promise<void> {
   if (flags.timeline && !flags.shrink) console.log([JSON.stringify(plan), ...timeline].join('\n'));
   for (const finding of findings) {
     const service = plan.services.find(({ name }) => name === finding.service);
     const place = service ? ` in ${service.recipe} ${service.name}` : '';
     console.log(`seed ${plan.seed} FAILED ${finding.check}${place}: ${finding.detail}`);
     if (!flags.shrink) continue;
-    const small = await shrink(plan, finding, run);
+    const small = await family.shrink(plan, finding, family.run);
     console.log(`  --plan '${JSON.stringify(small)}'`);
-    if (flags.timeline) console.log((await run(small)).timeline.join('\n'));
+    if (flags.timeline) console.log((await family.run(small)).timeline.join('\n'));
   }
 }
 
-function readPlan(jsonOrPath: string): Plan {
-  return JSON.parse(jsonOrPath.startsWith('{') ? jsonOrPath : readFileSync(jsonOrPath, 'utf8'));
+function planText(jsonOrPath: string): string {
+  return jsonOrPath.startsWith('{') ? jsonOrPath : readFileSync(jsonOrPath, 'utf8');
 }
 
 function wholeNumber(name: 'seeds' | 'first' | 'minutes'): number {

@@ -21,8 +21,11 @@ export interface Product {
 
 const MODULES = ['client/index.js', 'client/fence/index.js', 'testing/index.js', 'proto/etcd/lease.js'];
 
-export async function loadProduct(checkout: string): Promise<Product> {
+/** `others` are further modules, whose exports the result has too. */
+export async function loadProduct(checkout: string, others: readonly string[] = []): Promise<Product> {
   const { version } = JSON.parse(readFileSync(resolve(checkout, 'package.json'), 'utf8'));
-  const modules = await Promise.all(MODULES.map((path) => import(pathToFileURL(resolve(checkout, 'dist', path)).href)));
+  const modules = await Promise.all(
+    [...MODULES, ...others].map((path) => import(pathToFileURL(resolve(checkout, 'dist', path)).href)),
+  );
   return modules.reduce((product, exports) => Object.assign(product, exports), { version });
 }

@@ -3,9 +3,11 @@ import { expect, it } from 'vitest';
 import { fastNode } from '../../harness/node-release.js';
 import { isGate } from '../../harness/seed.js';
 import { programsStep } from '../nightly/steps.js';
+import { CHOSEN_PLANS } from './findings/chosen-plans.js';
 
 /** A seed takes about a second. */
 const SEEDS = isGate ? 20 : 80;
+const FINDINGS_SEEDS = isGate ? 4 : 40;
 const node = await fastNode();
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
@@ -33,6 +35,20 @@ it.skipIf(isGate).each([
   [21346, 'a partition worker stops at the end of an outage'],
 ])('seed %d passes, in which %s', async (seed) => {
   expect(await programs('--first', String(seed), '--seeds', '1')).toMatchObject({ code: 0 });
+});
+
+it('the members report exactly the failing work of the fixed seeds', async () => {
+  expect(await programs('--findings', '--seeds', String(FINDINGS_SEEDS))).toEqual({
+    code: 0,
+    output: expect.stringContaining(`${FINDINGS_SEEDS} seeds, 0 failed`),
+  });
+});
+
+it.each(Object.entries(CHOSEN_PLANS))('the findings are true if %s', async (_, plan) => {
+  expect(await programs('--findings', '--plan', JSON.stringify(plan))).toEqual({
+    code: 0,
+    output: expect.stringContaining('1 seeds, 0 failed'),
+  });
 });
 
 it('the command fails with a finding that the nightly search can read', async () => {

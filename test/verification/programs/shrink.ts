@@ -5,27 +5,38 @@ import { type Finding, isSame } from './world.js';
 /** A removal changes who wins each race, so the largest removal is tried with this many cluster seeds. */
 const SCHEDULES = 6;
 
-export async function shrink(
-  original: Plan,
-  finding: Finding,
-  run: (plan: Plan) => Promise<{ readonly findings: readonly Finding[] }>,
-): Promise<Plan> {
-  let plan = original;
-  const adopt = async (candidate: Plan): Promise<boolean> => {
-    const isFound = (await run(candidate)).findings.some((other) => isSame(finding, other));
-    if (isFound) plan = candidate;
-    return isFound;
-  };
+export type Runner<Shape> = (plan: Shape) => Promise<{ readonly findings: readonly Finding[] }>;
+
+export async function shrink(plan: Plan, finding: Finding, run: Runner<Plan>): Promise<Plan> {
   const services = plan.services.filter(
     ({ name, behaviors }) => name === finding.service || behaviors.some(({ close }) => close),
   );
-  for (let schedule = 0; schedule < SCHEDULES; schedule += 1)
-    if (await adopt({ ...plan, services, seed: plan.seed + schedule })) break;
-  for (let before: Plan | undefined; before !== plan; ) {
+  for (let schedule = 0; schedule < SCHEDULES; schedule += 1) {
+    const candidate = { ...plan, services, seed: plan.seed + schedule };
+    if (await hasFinding(candidate, finding, run)) return reduce(candidate, finding, run, smallerPlans);
+  }
+  return reduce(plan, finding, run, smallerPlans);
+}
+
+/** Adopts smaller plans for as long as one of them still has the finding. */
+export async function reduce<Shape>(
+  original: Shape,
+  finding: Finding,
+  run: Runner<Shape>,
+  smaller: (plan: Shape) => readonly Shape[],
+): Promise<Shape> {
+  let plan = original;
+  for (let before: Shape | undefined; before !== plan; ) {
     before = plan;
-    for (let index = 0, next; (next = smallerPlans(plan)[index]); ) if (!(await adopt(next))) index += 1;
+    for (let index = 0, next; (next = smaller(plan)[index]); )
+      if (await hasFinding(next, finding, run)) plan = next;
+      else index += 1;
   }
   return plan;
+}
+
+async function hasFinding<Shape>(plan: Shape, finding: Finding, run: Runner<Shape>): Promise<boolean> {
+  return (await run(plan)).findings.some((other) => isSame(finding, other));
 }
 
 function smallerPlans(plan: Plan): readonly Plan[] {
@@ -48,15 +59,15 @@ function smallerServices(service: Service): readonly Service[] {
   ];
 }
 
-function withoutOneItem<Item>(items: readonly Item[]): Item[][] {
+export function withoutOneItem<Item>(items: readonly Item[]): Item[][] {
   return items.map((_, index) => items.toSpliced(index, 1));
 }
 
-function withOneChanged<Item>(items: readonly Item[], changes: (item: Item) => readonly Item[]): Item[][] {
+export function withOneChanged<Item>(items: readonly Item[], changes: (item: Item) => readonly Item[]): Item[][] {
   return items.flatMap((item, index) => changes(item).map((changed) => items.with(index, changed)));
 }
 
-function withoutOneKey<Fields extends object>(fields: Fields): Fields[] {
+export function withoutOneKey<Fields extends object>(fields: Fields): Fields[] {
   const entries = Object.entries(fields).filter(([, value]) => value !== undefined);
   return withoutOneItem(entries).map((fewer) => Object.fromEntries(fewer) as Fields);
 }

@@ -162,7 +162,7 @@ export function isSame(a: Finding, b: Finding): boolean {
   return a.check === b.check && a.service === b.service;
 }
 
-export function isHeld({ owner }: Work): boolean {
+export function isHeld({ owner }: Pick<Work, 'owner'>): boolean {
   try {
     owner.assertHeld();
     return true;

@@ -1,0 +1,156 @@
+/** Compares the findings of one member with what the callbacks have done. docs/operations/monitoring.md has the rule. */
+import type { StuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
+import type { CheckedMember } from './cluster.js';
+import { delayOf, type Failure, hasKillingDeploy, isStall, OUTAGES, PROCESS_FAILURES, ttlOf } from './plan.js';
+import { recipeOf } from './recipes.js';
+import type { Run, ServiceRun, World } from './world.js';
+
+const FAILURES_MIN = 3;
+const ORPHANED_MS = 60_000;
+const RECOVERY_MS = { min: 10_000, max: 600_000 } as const;
+const STALLED_MS = 600_000;
+/** A client reports every 3 s, and a member forwards reports every second. */
+const REPORT_MS = 4_000;
+/** A member also samples revisions and observes runs only once a second. */
+const LATENCY_MS = REPORT_MS + 2_000;
+/** A member knows the age of an older revision within 4 %. */
+const AGE_TOLERANCE = 1.04;
+/** After an outage, clients reconnect and take up their work within this time, plus a TTL and their delay. */
+const RETURN_MS = 15_000;
+
+export function checkMember(world: World, member: CheckedMember, findings: readonly StuckWork[]): void {
+  for (const service of world.services) {
+    const own = findings.filter(({ name }) => Buffer.from(name).toString().split('/').at(-1) === service.name);
+    for (const { code, count, error } of own)
+      if (!mayReport(world, service, code))
+        world.report(`${verdictOf(service)}:${code}`, service, `${member.name} counts ${count} (${error})`);
+    // A restarted member knows only the later failures.
+    if (service.failure === undefined || member.startedAt > (runsOf(service)[0]?.startedAt ?? Infinity)) continue;
+    for (const code of dueCodes(world, service))
+      if (!own.some((one) => one.code === code)) world.report(`missing:${code}`, service, `${member.name} has none`);
+    if (!failsProcess(service.failure)) for (const finding of own) checkItems(world, service, finding);
+  }
+}
+
+/** Returns the time from which the finding must have no gap, if the runs so far determine one. */
+export function reportedFrom({ now, plan }: World, service: ServiceRun, failure: Failure): number | undefined {
+  const runs = runsOf(service);
+  if (isStall(failure) && now >= orphanedAt(service, runs.at(-1)?.failedAt ?? Infinity)) return now + LATENCY_MS;
+  let failed: readonly Run[] = [];
+  for (const run of runs) {
+    const { startedAt, failedAt, endedAt = startedAt } = run;
+    if (failedAt !== undefined) failed = [...failed, run];
+    else if (endedAt - startedAt >= recoveryMsAfter(failed, 0) - LATENCY_MS) failed = [];
+  }
+  // A run that lasts much longer than all failed ones ends the finding, so each duration must have failed once.
+  // Deaths look like a rolling deploy until a process dies that has started after the first expiry.
+  const needed = failure.afterMs.length + (failsProcess(failure) ? plan.processes + 1 : 0);
+  return failed.length >= Math.max(FAILURES_MIN, needed) ? now + noticeMs(service) + LATENCY_MS : undefined;
+}
+
+/** Whether the repaired work has run for long enough that all its findings must have ended. */
+export function hasRecovered(world: World, service: ServiceRun): boolean {
+  // A member forgets the failures after a run of ten minutes, but a callback that still hangs is reported again.
+  const forgetMs = service.failure?.kind === 'ignore' && service.failure.keepsHanging ? RECOVERY_MS.max : 0;
+  return world.now >= Math.max(recoveredAt(world, service) + forgetMs, lastStallAt(service) + STALLED_MS + LATENCY_MS);
+}
+
+function verdictOf({ failure, repairedAt }: ServiceRun): string {
+  if (failure === undefined) return 'false';
+  return repairedAt === undefined ? 'early' : 'lingering';
+}
+
+function mayReport(world: World, service: ServiceRun, code: string): boolean {
+  const { now, plan } = world;
+  const { failing, unserved, isTrue } = recipeOf(service);
+  // The alerts are checked instead.
+  if (hasKillingDeploy(plan)) return true;
+  const isInOutage = isAway(world, service);
+  if ((code === unserved && isInOutage) || isTrue?.(service, code, isInOutage) === true) return true;
+  if (service.failure === undefined) return false;
+  if (code === 'work-stalled') return now < lastStallAt(service) + STALLED_MS + LATENCY_MS;
+  if (now >= recoveredAt(world, service)) return false;
+  if (code === unserved) return service.failure.kind !== 'throw';
+  const failedAts = runsOf(service).flatMap(({ failedAt }) => failedAt ?? []);
+  const mayBeOrphaned = isStall(service.failure) && failedAts.some((at) => now >= orphanedAt(service, at) - 1_000);
+  return code === failing?.code && (failedAts.length >= FAILURES_MIN || mayBeOrphaned);
+}
+
+function dueCodes({ now }: World, service: ServiceRun): readonly string[] {
+  const { reportedFrom: from = Infinity, repairedAt } = service;
+  const isFailing = now >= from && repairedAt === undefined;
+  const hasStalled = stallsOf(service).some((at) => now >= at + LATENCY_MS && now < at + STALLED_MS);
+  return [...(isFailing ? [recipeOf(service).failing?.code ?? ''] : []), ...(hasStalled ? ['work-stalled'] : [])];
+}
+
+/** Whether an outage keeps all processes from their work, so that a finding for unserved work is true. */
+function isAway({ now, plan }: World, service: ServiceRun): boolean {
+  const returnMs = RETURN_MS + ttlOf(service) + delayOf(service);
+  return plan.faults.some(
+    (fault) =>
+      'ms' in fault &&
+      OUTAGES.some((kind) => kind === fault.kind) &&
+      now >= fault.at &&
+      now < fault.at + fault.ms + returnMs,
+  );
+}
+
+/** Release 0.9.0 has no `items`. */
+function checkItems(world: World, service: ServiceRun, { code, items = [] }: Partial<StuckWork>): void {
+  const { failing, unserved } = recipeOf(service);
+  const named = items.map(({ name }) => Buffer.from(name).toString()).join();
+  if (code !== unserved && named !== failing?.item) world.report(`unnamed:${code}`, service, `it names [${named}]`);
+}
+
+/** Returns the latest time at which the finding ends, or Infinity while the work has not recovered. */
+function recoveredAt(world: World, service: ServiceRun): number {
+  if (service.repairedAt === undefined) return Infinity;
+  // A process that fails takes the other items of a set with it.
+  const items = [...new Set(service.runs.map(({ item }) => item))];
+  return Math.max(...items.map((item) => itemRecoveredAt(world, service, runsOf(service, item))));
+}
+
+function itemRecoveredAt({ now }: World, service: ServiceRun, runs: readonly Run[]): number {
+  const lastFailed = runs.findLast(({ failedAt }) => failedAt !== undefined);
+  if (lastFailed === undefined) return -Infinity;
+  const recoveryMs = recoveryMsAfter(runs, noticeMs(service) + REPORT_MS) * AGE_TOLERANCE + LATENCY_MS;
+  const endOf = ({ token, startedAt, endedAt = now, hasReturned }: Run): number => {
+    // A callback that keeps its item may have left work running. Its return counts only after an error of that owner.
+    const mayEndByReturn = recipeOf(service).keepsReturned !== true || token === lastFailed.token;
+    if (hasReturned === true && mayEndByReturn) return startedAt + LATENCY_MS;
+    return endedAt - startedAt >= recoveryMs ? startedAt + recoveryMs : Infinity;
+  };
+  return Math.min(...runs.slice(runs.indexOf(lastFailed) + 1).map(endOf));
+}
+
+/** Returns how long a run must last after `runs`, whose failures a member notices `lateMs` late. */
+function recoveryMsAfter(runs: readonly Run[], lateMs: number): number {
+  const longestMs = Math.max(0, ...runs.map(({ startedAt, failedAt = startedAt }) => failedAt - startedAt));
+  return Math.min(RECOVERY_MS.max, Math.max(RECOVERY_MS.min, 2 * (longestMs + lateMs)));
+}
+
+/** Returns the runs of one item, by default of the one that fails. */
+function runsOf(service: ServiceRun, item = recipeOf(service).failing?.item): readonly Run[] {
+  return service.runs.filter((run) => run.item === item);
+}
+
+function stallsOf(service: ServiceRun): readonly number[] {
+  return service.failure && isStall(service.failure) ? service.runs.flatMap(({ failedAt }) => failedAt ?? []) : [];
+}
+
+function lastStallAt(service: ServiceRun): number {
+  return Math.max(...stallsOf(service));
+}
+
+function orphanedAt(service: ServiceRun, stalledAt: number): number {
+  return stalledAt + delayOf(service) + ORPHANED_MS;
+}
+
+/** Returns how long a failed run can continue in the view of the members. */
+function noticeMs(service: ServiceRun): number {
+  return service.failure && failsProcess(service.failure) ? ttlOf(service) : 0;
+}
+
+function failsProcess({ kind }: Failure): boolean {
+  return PROCESS_FAILURES.some((one) => one === kind);
+}
