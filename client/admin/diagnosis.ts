@@ -135,9 +135,9 @@ export interface ClusterEvent {
   readonly user: string;
   /** The index of the log entry that caused the event, or 0 if there is none. It is the same on every member. */
   readonly logIndex: number;
-  /** For `grant-stalled`, the kind of object that `lock` names: `lock`, `queue` or `partition-set`. Absent up to 0.9.0. */
+  /** For `grant-stalled` and `items-failing`, the kind of object that `lock` names: `lock`, `queue`, `partition-set` or `work-set`. */
   readonly subject?: string | undefined;
-  /** Names the stalled part of a set, such as `partition 7`. */
+  /** Names the stalled or failing parts of a set, such as `partition 7`. */
   readonly item?: string | undefined;
 }
 

@@ -26,6 +26,7 @@ export const RECIPE_LAYOUTS: readonly KeyLayout[] = [
   QUEUE_LAYOUT,
   FEED_LAYOUT,
   PARTITIONS_LAYOUT,
+  WORK_SET_LAYOUT,
   REGISTRY_LAYOUT,
 ];
 

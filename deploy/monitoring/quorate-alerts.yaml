@@ -232,6 +232,27 @@ groups:
         annotations:
           summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has partition sets whose runs keep failing: {{ $value }}."
           description: "`quoratectl doctor` names the partitions, a worker and its error."
+      - alert: QuorateItemsUnowned
+        expr: max by (namespace, job) (quorate_work_stuck{problem="items-unowned"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has work sets whose items have no worker: {{ $value }}."
+          description: "`quoratectl doctor` names the sets. Start a worker, or raise `maxKeys` or `maxBytes`."
+      - alert: QuorateItemsFailing
+        expr: max by (namespace, job) (quorate_work_stuck{problem="items-failing"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has work sets whose items keep failing: {{ $value }}."
+          description: "`quoratectl doctor` names the items and their errors."
+      - alert: QuorateWorkerSuspect
+        expr: max by (namespace, job) (quorate_work_stuck{problem="worker-suspect"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has workers that lose the items of their work set: {{ $value }}."
+          description: "`quoratectl doctor` names the workers. Repair or restart them."
       - alert: QuorateElectionFailing
         expr: max by (namespace, job) (quorate_work_stuck{problem="election-failing"}) > 0
         for: 5m
@@ -250,5 +271,5 @@ groups:
         expr: max by (namespace, job) (quorate_work_stuck{problem="work-stalled"}) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has locks, queues or partition sets whose callback stalled in the last ten minutes: {{ $value }}."
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has locks, queues or sets whose callback stalled in the last ten minutes: {{ $value }}."
           description: "`quoratectl doctor` names the work and the client. Restart a client whose callback still hangs."

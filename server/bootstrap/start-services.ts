@@ -122,7 +122,7 @@ export async function buildServices(
   const failedChecks = async () => health?.failedChecks() ?? [];
   const diagnosis = createDiagnosis(context, parts, maintenance, () => gate?.isOpen === false, failedChecks);
   const build = { version: ownVersion(), node: process.versions.node, store: engine };
-  const { work, outcomes } = createWorkChecks(context, parts, times, diagnosis);
+  const { work, outcomes, workSets } = createWorkChecks(context, parts, times, diagnosis);
   page.attach({ guard, node, member, space, times, work, ...ofDisk, transport, heartbeatMs, quotaBytes, build });
   const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
   const tokenSharing = createTokenSharing(context, parts);
@@ -138,7 +138,7 @@ export async function buildServices(
 
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
   const promotions = new LearnerPromotion(node, member.admin, clock);
-  const tasks = [stats.loopDelays, firstElection, promotions, ...maintenance.tasks, diagnosis, outcomes];
+  const tasks = [stats.loopDelays, firstElection, promotions, ...maintenance.tasks, diagnosis, outcomes, workSets];
   if (tokenSharing !== undefined) tasks.push(tokenSharing);
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
   const clientUrls = clients.addresses.map(({ url }) => url);

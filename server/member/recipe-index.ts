@@ -1,6 +1,6 @@
 /**
- * Knows which schedules, queues, feeds, partition sets and services exist in any namespace, so that listing them reads
- * no unrelated key. The index is local to the member: one scan in slices builds it, and created keys extend it.
+ * Knows which schedules, queues, feeds, sets and services exist in any namespace, so that listing them reads no
+ * unrelated key. The index is local to the member: one scan in slices builds it, and created keys extend it.
  */
 import { layoutPattern, RECIPE_LAYOUTS } from '#common/recipes/layouts.js';
 import type { ByteString } from '../lib/bytes.js';

@@ -152,6 +152,7 @@ function stateReaders({ node, clock, member: { recipes } }: ConsoleSources, call
         services: recipes.count(layouts.REGISTRY_LAYOUT.directory),
         feeds: recipes.count(layouts.FEED_LAYOUT.directory),
         partitions: recipes.count(layouts.PARTITIONS_LAYOUT.directory),
+        'work-sets': recipes.count(layouts.WORK_SET_LAYOUT.directory),
         queues: recipes.count(layouts.QUEUE_LAYOUT.directory),
       };
     },

@@ -1,4 +1,5 @@
 /** Connects the checks for stuck work to the lock statistics, the log, the event log and the peers. */
+import { itemId } from '#common/platform/item-id.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
 import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import { BlockedLocks } from '../member/work/blocked-locks.js';
@@ -7,6 +8,7 @@ import { FailingWork } from '../member/work/failing-work.js';
 import type { PieceState } from '../member/work/piece.js';
 import { ReportedWork } from '../member/work/reported-work.js';
 import { WorkMonitor } from '../member/work/work-monitor.js';
+import { WorkSetWatch } from '../member/work/work-set-watch.js';
 import { outcomeToWire } from '../rpc/admin/work-outcomes.js';
 import type { NodeParts, ProcessParts } from './parts.js';
 
@@ -15,7 +17,7 @@ export function createWorkChecks(
   { node, member, transport }: NodeParts,
   times: RevisionTimes,
   diagnosis: NodeDiagnosis,
-): { readonly work: WorkMonitor; readonly outcomes: ReportedWork } {
+): { readonly work: WorkMonitor; readonly outcomes: ReportedWork; readonly workSets: WorkSetWatch } {
   const ageOf = (revision: number): number => times.ageOf(revision);
   const state = (): PieceState => ({ machine: node.machine, ageOf, heldMs: (holder) => page.grants.heldMs(holder) });
   const failing = new FailingWork(state);
@@ -38,6 +40,15 @@ export function createWorkChecks(
     onStall: (holder) => diagnosis.callbackStalled(holder),
     send: (peer, forwarded) => transport.reports.delegate(peer, { outcomes: forwarded.map(outcomeToWire) }),
   });
-  const remembered = () => [...blockedLocks.problems(), ...outcomes.problems()];
-  return { work: new WorkMonitor({ node, recipes: member.recipes, times, clock, remembered }), outcomes };
+  const { recipes } = member;
+  const workSets = new WorkSetWatch({
+    node,
+    recipes,
+    clock,
+    state,
+    failing,
+    onFailing: (items) => diagnosis.itemsFailing(items),
+  });
+  const remembered = () => [...blockedLocks.problems(), ...outcomes.problems(), ...workSets.problems()];
+  return { work: new WorkMonitor({ node, recipes, times, clock, itemId, remembered }), outcomes, workSets };
 }

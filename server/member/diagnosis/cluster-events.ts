@@ -3,12 +3,14 @@ import type { ByteString } from '../../lib/bytes.js';
 import { type Clock, wallTimeOf } from '../../lib/clock.js';
 import { groupOf, keepRare } from '../../stats/lock-groups.js';
 
-/** The limit of all events except those about lost locks. */
+/** The limit of all events except those about lost locks and failing items. */
 export const EVENTS_MAX = 1_000;
 /** Events about lost locks have their own limit, because clients can cause any number of them. */
 export const LOCK_EVENTS_MAX = 200;
-/** At that limit they are reduced to this number, so that the selection does not run for each event. */
-const LOCK_EVENTS_KEPT = 150;
+/** Events about failing items have a lower one, because each names many items. */
+export const ITEM_EVENTS_MAX = 100;
+/** At their limit, such events are reduced to this share, so that the selection does not run for each event. */
+const KEPT_SHARE = 3 / 4;
 
 /** The event kinds are public API and never change their meaning. diagnosis.proto documents each. */
 export type EventKind =
@@ -29,6 +31,7 @@ export type EventKind =
   | 'grant-forced'
   | 'grant-stalled'
   | 'grants-lost'
+  | 'items-failing'
   | 'leases-expired'
   | 'leases-waiting'
   | 'history-compacted'
@@ -56,7 +59,7 @@ export interface ClusterEvent extends EventOrigin {
   /** The lost lock and its holder. Empty for other events. */
   readonly lock: ByteString;
   readonly client: string;
-  /** For a stall, the kind of object that `lock` names, and the stalled part of a set. */
+  /** For a stall or failing items, the kind of object that `lock` names, and the affected parts of a set. */
   readonly subject?: string | undefined;
   readonly item?: string | undefined;
 }
@@ -74,6 +77,7 @@ export class ClusterEvents {
   readonly #clock: Pick<Clock, 'now' | 'wallTime'>;
   readonly #events: KeptEvent[] = [];
   #lockEvents: KeptEvent[] = [];
+  #itemEvents: KeptEvent[] = [];
   #lastNumber = 0;
 
   constructor(clock: Pick<Clock, 'now' | 'wallTime'>) {
@@ -90,19 +94,23 @@ export class ClusterEvents {
     const allNames = [names, user && `by ${JSON.stringify(user)}`].filter((part) => part !== '').join(', ');
     const details = { names: allNames, lock, client, user, logIndex, ...(subject !== undefined && { subject, item }) };
     const event = { number: this.#lastNumber, at: this.#clock.now(), kind, text, ...details };
-    if (!kind.startsWith('grant')) {
-      if (this.#events.push(event) > EVENTS_MAX) this.#events.shift();
-    } else if (this.#lockEvents.push(event) > LOCK_EVENTS_MAX) {
-      this.#lockEvents = keepRare(this.#lockEvents, LOCK_EVENTS_KEPT, (one) => [one.kind, ...groupOf(one.lock)]);
-    }
+    if (kind.startsWith('grant')) this.#lockEvents = withEvent(this.#lockEvents, event, LOCK_EVENTS_MAX);
+    else if (kind === 'items-failing') this.#itemEvents = withEvent(this.#itemEvents, event, ITEM_EVENTS_MAX);
+    else if (this.#events.push(event) > EVENTS_MAX) this.#events.shift();
   }
 
   /** Returns the newest `max` events whose number is greater than `number`, oldest first. */
   after(number: number, max = Infinity): readonly ClusterEvent[] {
-    return [...this.#events, ...this.#lockEvents]
+    return [...this.#events, ...this.#lockEvents, ...this.#itemEvents]
       .filter((event) => event.number > number)
       .sort((a, b) => a.number - b.number)
       .slice(-max)
       .map(({ at, ...event }) => ({ ...event, wallTimeMs: wallTimeOf(at, this.#clock) }));
   }
+}
+
+/** Appends to `events`, and drops those with the most frequent names beyond `max`. */
+function withEvent(events: KeptEvent[], event: KeptEvent, max: number): KeptEvent[] {
+  if (events.push(event) <= max) return events;
+  return keepRare(events, max * KEPT_SHARE, (one) => [one.kind, ...groupOf(one.lock)]);
 }

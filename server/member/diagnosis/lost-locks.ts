@@ -21,7 +21,7 @@ export interface LostLocksDeps {
 /** A steal is a `grant-forced` event with its own text. */
 type Cause = LossCause | 'stolen' | 'stalled';
 
-/** For a stalled job or partition, the name is that of the queue or partition set, and `subject` is its kind. */
+/** For a stalled job, partition or item, the name is that of the queue or set, and `subject` is its kind. */
 export interface LostHolder extends Pick<GrantEntry, 'attempt' | 'names' | 'metadata' | 'token'> {
   readonly subject?: string;
   /** Names a part of a set, such as `partition 7`. */

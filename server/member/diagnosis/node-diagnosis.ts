@@ -1,5 +1,6 @@
 /** Implements Diagnosis by collecting data from the node, the store and the member's statistics. */
 import { waitAtMost } from '../../lib/clock.js';
+import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Stats } from '../../stats/stats.js';
@@ -165,6 +166,22 @@ export class NodeDiagnosis implements Diagnosis {
 
   callbackStalled(holder: LostHolder): void {
     this.#recorder.callbackStalled(holder);
+  }
+
+  /** `set` is the full name of a work set, and `text` names `count` of its items with their errors. */
+  itemsFailing({
+    set,
+    count,
+    text,
+  }: {
+    readonly set: ByteString;
+    readonly count: number;
+    readonly text: string;
+  }): void {
+    const what = count === 1 ? '1 item of a work set has' : `${count} items of a work set have`;
+    const item = `${count === 1 ? 'item' : 'items'} ${text}`;
+    this.#events.add('items-failing', `${what} begun to fail`, { lock: set, subject: 'work-set', item });
+    this.#deps.logger.warn('items failing', { set: bytesFrom(set).toString(), items: text });
   }
 
   async report(caller: Caller): Promise<MemberReport> {

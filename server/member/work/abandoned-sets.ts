@@ -1,14 +1,24 @@
 /**
- * Remembers the partition sets whose last worker lost its lease. All keys of a set are leased, so the state has no trace
- * of such a set. A worker that stops or throws revokes its lease. Its application knows, so the set is not reported.
+ * Remembers the partition sets and work sets whose last worker lost its lease. All keys of a set are leased, so the state
+ * has no trace of such a set. A worker that stops or throws revokes its lease. Its application knows, so the set is not
+ * reported.
  */
-import { layoutPattern, PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
+import { layoutPattern, PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
 import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { Event } from '../../state/model/result.js';
 import { type RecipeObject, recipeObject } from '../recipe-index.js';
-import { countUnder, type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.js';
+import { itemKeysOf } from './work-set.js';
+import {
+  countUnder,
+  type ForeignKeys,
+  type Problem,
+  recordOf,
+  shortened,
+  STUCK_MS,
+  type WorkState,
+} from './work-state.js';
 
 /** Beyond this many sets, the oldest is forgotten. */
 export const ABANDONED_SETS_MAX = 200;
@@ -16,10 +26,17 @@ export const ABANDONED_SETS_MAX = 200;
 const REPORTED_MS = 24 * 3_600_000;
 /** Longer keys are ignored, because the prefix of a set keeps its whole key in memory. */
 const KEY_BYTES_MAX = 1_024;
-const WORKER_KEY = layoutPattern({ ...PARTITIONS_LAYOUT, keys: `${WORKERS}[^/]+` });
+const WORKER_KEYS = [PARTITIONS_LAYOUT, WORK_SET_LAYOUT].map(({ directory }) => ({
+  directory,
+  pattern: layoutPattern({ directory, keys: `${WORKERS}[^/]+` }),
+}));
 
-interface DeadWorker extends Pick<Problem, 'count' | 'client'> {
+interface DeadWorker {
+  readonly set: RecipeObject;
+  readonly client: string;
   readonly revision: number;
+  /** The number of partitions, or the keys of the items. */
+  readonly work: number | ForeignKeys;
 }
 
 export class AbandonedSets {
@@ -37,23 +54,33 @@ export class AbandonedSets {
   }
 
   check(state: WorkState): readonly (Problem & RecipeObject)[] {
-    return [...this.#sets].flatMap(([prefix, { revision, ...worker }]) => {
+    return [...this.#sets].flatMap(([prefix, { set, client, revision, work }]): readonly (Problem & RecipeObject)[] => {
       const ageMs = state.ageOf(revision);
       if (ageMs >= REPORTED_MS) this.#sets.delete(prefix);
       if (ageMs < STUCK_MS || !this.#sets.has(prefix)) return [];
-      return [{ code: 'partitions-unowned', ageMs, ...worker, ...recipeObject(PARTITIONS_LAYOUT.directory, prefix) }];
+      if (typeof work === 'number') return [{ code: 'partitions-unowned', count: work, ageMs, client, ...set }];
+      const count = countUnder(state, work.prefix);
+      return count === 0
+        ? []
+        : [{ code: 'items-unowned', count, ageMs, client, reveals: work, itemKeys: work, ...set }];
     });
   }
 
   #observe(node: Pick<WorkState, 'machine'>, { kv: { key }, prevKv, cause, revision }: Event): void {
     if (key.length > KEY_BYTES_MAX || !key.includes(WORKERS)) return;
-    const prefix = WORKER_KEY.exec(key)?.[1];
-    if (prefix === undefined) return;
+    const [set] = WORKER_KEYS.flatMap(({ directory, pattern }) => {
+      const found = pattern.exec(key)?.[1];
+      return found === undefined ? [] : recipeObject(directory, found);
+    });
+    if (set === undefined) return;
+    const { prefix } = set;
     this.#sets.delete(prefix);
     if (cause !== 'leaseExpired' || countUnder(node, prefix + WORKERS) > 0) return;
     const { name, count } = decodeWorker(recordOf(prevKv)) ?? {};
-    if (count === undefined) return;
-    this.#sets.set(prefix, { revision: revision.main, count, client: shortened(name) || 'unnamed' });
+    const isWorkSet = prefix.startsWith(WORK_SET_LAYOUT.directory, set.namespace.length);
+    const work = isWorkSet ? itemKeysOf(set, prevKv) : count;
+    if (work === undefined) return;
+    this.#sets.set(prefix, { set, revision: revision.main, work, client: shortened(name) || 'unnamed' });
     const [oldest = prefix] = this.#sets.keys();
     if (this.#sets.size > ABANDONED_SETS_MAX) this.#sets.delete(oldest);
   }

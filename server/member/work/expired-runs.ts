@@ -2,16 +2,19 @@
  * Derives the runs that have ended with the expiry of their holder's lease, which no client can report. A client that
  * was only cut off by an outage revokes its lost lease when it returns, and its expiry is then taken back.
  */
-import { layoutPattern, PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
-import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/sets.js';
+import { layoutPattern } from '#common/recipes/layouts.js';
+import { decodeFailure, decodeWorker, FAILURES, OWNERS, WORKERS } from '#common/recipes/sets.js';
 import { OUTCOME_NAME_BYTES_MAX } from '#common/work-outcomes.js';
+import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Command, LeaseExpireCommand } from '../../state/model/command.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { Applied, Event } from '../../state/model/result.js';
 import { recipeOfLock } from '../../stats/lock-recipes.js';
 import type { FailingWork } from './failing-work.js';
+import { objectOf, type Piece, SET_LAYOUTS } from './piece.js';
 import type { Run } from './run-history.js';
+import { itemKeysOf } from './work-set.js';
 import { clientOf, recordOf, shortened } from './work-state.js';
 
 export interface ExpiredRunsDeps {
@@ -29,7 +32,11 @@ export interface TimedHolder {
 
 /** The most returned clients between two calls of `check`. */
 const RETURNED_MAX = 100_000;
-const SET_KEY = layoutPattern({ ...PARTITIONS_LAYOUT, keys: `(${WORKERS}|${OWNERS})([^/]+)` });
+const SET_KEY = `(${WORKERS}|${OWNERS}|${FAILURES})([^/]+)`;
+const SET_KEYS = {
+  partition: layoutPattern({ ...SET_LAYOUTS.partition, keys: SET_KEY }),
+  item: layoutPattern({ ...SET_LAYOUTS.item, keys: SET_KEY }),
+};
 
 export class ExpiredRuns {
   readonly #deps: ExpiredRunsDeps;
@@ -56,7 +63,8 @@ export class ExpiredRuns {
   }
 
   applied(command: Command, { events }: Applied): void {
-    if (command.kind === 'leaseExpire') this.#ownersExpired(events);
+    if (command.kind === 'leaseExpire')
+      for (const kind of ['partition', 'item'] as const) this.#ownersExpired(kind, events);
     if (command.kind !== 'leaseRevoke' || command.isLost !== true || command.wasBlocked === true) return;
     if (this.#returned.size < RETURNED_MAX) this.#returned.add(command.id);
   }
@@ -67,26 +75,31 @@ export class ExpiredRuns {
     this.#returned.clear();
   }
 
-  #ownersExpired(events: readonly Event[]): void {
+  #ownersExpired(kind: keyof typeof SET_KEYS, events: readonly Event[]): void {
     const { failing, clock, ageOf } = this.#deps;
     const now = clock.now();
     const keys = events.flatMap(({ prevKv: kv }) => {
-      if (kv === undefined || kv.key.length > OUTCOME_NAME_BYTES_MAX || !kv.key.includes(PARTITIONS_LAYOUT.directory))
+      if (kv === undefined || kv.key.length > OUTCOME_NAME_BYTES_MAX || !kv.key.includes(SET_LAYOUTS[kind].directory))
         return [];
-      const [, prefix, , directory, item] = SET_KEY.exec(kv.key) ?? [];
+      const [, prefix, , directory, item] = SET_KEYS[kind].exec(kv.key) ?? [];
       return prefix === undefined || item === undefined ? [] : [{ kv, name: prefix.slice(0, -1), directory, item }];
     });
-    const holders = new Map<bigint, NonNullable<Run['holder']>>();
-    for (const { kv } of keys.filter(({ directory }) => directory === WORKERS)) {
+    const workers = new Map<string, Pick<Piece, 'itemKeys'> & Required<Pick<Run, 'holder'>>>();
+    // An item with an invalid value had no run.
+    const invalid = new Set<ByteString>();
+    for (const { kv, name, directory, item } of keys) {
+      if (directory === FAILURES && decodeFailure(recordOf(kv))?.kind === 'invalid') invalid.add(`${name}/${item}`);
+      if (directory !== WORKERS) continue;
       const client = shortened(decodeWorker(recordOf(kv))?.name);
-      holders.set(kv.lease, { lease: kv.lease, client, since: now - ageOf(kv.createRevision) });
+      const holder = { lease: kv.lease, client, since: now - ageOf(kv.createRevision) };
+      workers.set(`${name}/${kv.lease}`, { holder, itemKeys: itemKeysOf(objectOf({ kind, name }), kv) });
     }
     for (const { kv, name, item } of keys.filter(({ directory }) => directory === OWNERS)) {
       const { lease, modRevision: token } = kv;
-      const holder = holders.get(lease);
-      if (holder === undefined) continue;
+      const { holder, itemKeys } = workers.get(`${name}/${lease}`) ?? {};
+      if (holder === undefined || invalid.has(`${name}/${item}`)) continue;
       const run: Run = { token, end: 'expiry', startedAt: now - ageOf(token), endedAt: now, holder };
-      failing.addLast({ kind: 'partition', name, item }, run);
+      failing.addLast({ kind, name, item, itemKeys }, run);
     }
   }
 }

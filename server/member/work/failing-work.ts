@@ -1,10 +1,20 @@
 /** Keeps one record for each piece of work that has had a failed run, and reports the pieces that keep failing. */
+import type { ItemFailure } from '#common/recipes/sets.js';
 import { SERIES_GAP_MS } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { NamedRecords, RECORDS_MAX } from './named-records.js';
-import { deletedItems, itemText, objectOf, ownershipOf, type Piece, type PieceState } from './piece.js';
+import {
+  currentItemKeys,
+  deletedItems,
+  itemText,
+  objectOf,
+  ownershipOf,
+  type Piece,
+  type PieceState,
+} from './piece.js';
 import { type History, judge, NO_RUNS, type Run, type Series, withoutExpiries, withRun } from './run-history.js';
-import type { ProblemItem, StuckWork } from './work-state.js';
+import { storedFailure } from './work-set.js';
+import type { ForeignKeys, ProblemItem, StuckWork } from './work-state.js';
 
 /** After this time without a run, failing work counts as no longer used. */
 const REPORTED_MS = 24 * 3_600_000;
@@ -30,6 +40,8 @@ interface PieceRecord {
 
 interface Group extends Omit<Piece, 'item'> {
   readonly records: Map<ByteString, PieceRecord>;
+  /** Kept beyond the last worker, so that the deletion of an item still ends its finding. */
+  itemKeys: ForeignKeys | undefined;
 }
 
 interface Failing extends ProblemItem {
@@ -49,8 +61,10 @@ export class FailingWork {
 
   /** Records a run of which the member knows the whole duration. */
   add(piece: Piece, run: Run, blame?: Blame): void {
-    const group: Group = this.#groups.get(idOf(piece)) ?? { kind: piece.kind, name: piece.name, records: new Map() };
+    const { kind, name, itemKeys } = piece;
+    const group: Group = this.#groups.get(idOf(piece)) ?? { kind, name, itemKeys, records: new Map() };
     if (!group.records.has(piece.item) && !this.#admits(group, run)) return;
+    if (group.records.size === 0) group.itemKeys = currentItemKeys(this.#state(), group);
     const record = group.records.get(piece.item) ?? { history: NO_RUNS, blame: undefined, activeAt: run.endedAt };
     if (record.history === NO_RUNS) this.#recordCount += 1;
     group.records.set(piece.item, record);
@@ -62,8 +76,11 @@ export class FailingWork {
 
   /** Records the end of the last run of an item's owner, which has started after that owner's last error. */
   addLast(piece: Piece, run: Run, blame?: Blame): void {
-    const errors = errorsOf(this.#groups.get(idOf(piece))?.records.get(piece.item), run.token);
-    const last = afterErrors(run, errors);
+    const record = this.#groups.get(idOf(piece))?.records.get(piece.item);
+    const errors = errorsOf(record, run.token);
+    const inheritsBackoff =
+      errors === undefined && record !== undefined && failureOf(this.#state(), piece) !== undefined;
+    const last = inheritsBackoff ? afterBackoff(run, record) : afterErrors(run, errors);
     const isInSeries = errors !== undefined && last.endedAt - last.startedAt < SERIES_GAP_MS;
     this.add(piece, { ...last, failures: isInSeries ? (errors.failures ?? 1) + 1 : 1 }, blame);
   }
@@ -78,10 +95,12 @@ export class FailingWork {
   observe(now: number): void {
     const state = this.#state();
     this.#recordCount = 0;
-    for (const [id, { records, ...group }] of this.#groups) {
+    for (const [id, group] of this.#groups) {
+      const { kind, name, records } = group;
+      group.itemKeys = currentItemKeys(state, group);
       const isDeleted = deletedItems(state, group);
       for (const [item, record] of records)
-        if (isDeleted(item) || !this.#follow(state, { ...group, item }, record, now)) records.delete(item);
+        if (isDeleted(item) || !this.#follow(state, { kind, name, item }, record, now)) records.delete(item);
       if (records.size === 0) this.#groups.delete(id);
       this.#recordCount += records.size;
     }
@@ -98,8 +117,12 @@ export class FailingWork {
       const ageMs = now - failing.reduce((first, { series }) => Math.min(first, series.startedAt), now);
       const problem = { ageMs, client, ...objectOf(group) };
       if (group.kind === 'election') return [{ code: 'election-failing', count: failures, error, ...problem }];
+      const items = rarestFirst(failing);
+      const count = items.length;
+      if (group.kind === 'item')
+        return [{ code: 'items-failing', count, error, items, itemKeys: group.itemKeys, ...problem }];
       const text = `${itemText({ ...group, item })}: ${error}`;
-      return [{ code: 'partitions-failing', count: failing.length, error: text, items: failing, ...problem }];
+      return [{ code: 'partitions-failing', count, error: text, items, ...problem }];
     });
   }
 
@@ -120,6 +143,7 @@ export class FailingWork {
       record.activeAt = Math.max(record.activeAt, now);
       return now - open.startedAt < SERIES_GAP_MS;
     }
+    if (failureOf(state, piece)?.kind === 'invalid') record.activeAt = now;
     const { isFailing } = judge(record.history, { now, isRunning: false });
     return now - record.activeAt < (isFailing ? REPORTED_MS : SERIES_GAP_MS);
   }
@@ -139,6 +163,16 @@ function afterErrors(run: Run, errors: Run | undefined): Run {
   return { ...run, startedAt: Math.min(run.endedAt, errors.endedAt + (errors.delayMs ?? 0)) };
 }
 
+/** The new owner of an item with a stored failure first waits for the backoff of that failure. */
+function afterBackoff(run: Run, { history }: PieceRecord): Run {
+  const { delayMs = 0 } = history.runs.findLast(({ token, end }) => token < run.token && end !== 'open') ?? {};
+  return { ...run, startedAt: Math.min(run.endedAt, run.startedAt + delayMs) };
+}
+
+function failureOf(state: PieceState, { kind, name, item }: Piece): ItemFailure | undefined {
+  return kind === 'item' ? storedFailure(state, `${name}/`, item) : undefined;
+}
+
 /** Returns the run of the current holder, unless that holder has failed or returned, and runs nothing more. */
 function openRunOf(state: PieceState, piece: Piece, record: PieceRecord, now: number): Run | undefined {
   const ownership = ownershipOf(state, piece);
@@ -146,10 +180,17 @@ function openRunOf(state: PieceState, piece: Piece, record: PieceRecord, now: nu
   const { token, heldMs } = ownership;
   const isLast = ({ end }: Run): boolean => end === 'stall' || (piece.kind === 'election' && end !== 'open');
   if (record.history.runs.some((run) => run.token === token && isLast(run))) return undefined;
-  return afterErrors({ token, end: 'open', startedAt: now - heldMs, endedAt: now }, errorsOf(record, token));
+  const failure = failureOf(state, piece);
+  if (failure?.kind === 'invalid') return undefined;
+  const open = afterErrors({ token, end: 'open', startedAt: now - heldMs, endedAt: now }, errorsOf(record, token));
+  // Only the owner knows when its backoff has ended, also that of an earlier owner. It deletes the failure when a run has lasted.
+  return failure === undefined ? open : { ...open, endedAt: open.startedAt };
 }
 
-function failingOf(state: PieceState, { kind, name, records }: Group, now: number): readonly Failing[] {
+function failingOf(state: PieceState, group: Group, now: number): readonly Failing[] {
+  const { kind, name, records } = group;
+  // A report can arrive after the deletion of its item.
+  const isDeleted = deletedItems(state, group);
   return [...records].flatMap(([item, record]) => {
     const { history, blame } = record;
     const piece = { kind, name, item };
@@ -157,10 +198,21 @@ function failingOf(state: PieceState, { kind, name, records }: Group, now: numbe
     const open = openRunOf(state, piece, record, now);
     const isRunning = ownershipOf(state, piece) !== undefined;
     const { series, isFailing } = judge(open === undefined ? history : withRun(history, open), { now, isRunning });
-    if (series === undefined || !isFailing) return [];
+    if (series === undefined || !isFailing || isDeleted(item)) return [];
     const { holder, token } = series.newest;
     const isUnreported = holder !== undefined && token !== blame?.token;
     const { client = '', error = '' } = isUnreported ? { client: holder.client, error: EXPIRED } : (blame ?? {});
     return [{ item, failures: series.count, client, error, series }];
   });
+}
+
+/** A limit then omits items with a frequent error, such as an outage, and not the one with an error of its own. */
+function rarestFirst(items: readonly Failing[]): readonly Failing[] {
+  const byError = new Map<string, Failing[]>();
+  for (const item of items) {
+    const same = byError.get(item.error) ?? [];
+    same.push(item);
+    byError.set(item.error, same);
+  }
+  return [...byError.values()].sort((a, b) => a.length - b.length).flat();
 }

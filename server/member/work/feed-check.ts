@@ -37,7 +37,7 @@ export class FeedCheck {
     const lock = state.machine.grants.queue(namespace + feedLock(name));
     const holder = lock?.granted.find(({ barsUntilMs }) => barsUntilMs === 0);
     const client = holder && clientOf(holder);
-    return [{ code: 'feed-stalled', count: 1, ageMs, client, reveals: followed }];
+    return [{ code: 'feed-stalled', count: 1, ageMs, client, reveals: { prefix: followed, namedIn: cursor.key } }];
   }
 
   #search({ machine }: WorkState, cursor: KeyValue, prefix: ByteString, revision: number): number {

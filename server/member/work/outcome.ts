@@ -1,4 +1,4 @@
-import type { OutcomeKind } from '#common/work-outcomes.js';
+import { OUTCOME_TEXT_LENGTH_MAX, type OutcomeKind } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { recipeOfLock } from '../../stats/lock-recipes.js';
 import type { Piece } from './piece.js';
@@ -9,6 +9,7 @@ export interface Outcome {
   readonly kind: OutcomeKind;
   readonly name: ByteString;
   readonly partition: number;
+  readonly item?: ByteString | undefined;
   readonly token: number;
   readonly count: number;
   readonly durationMs: number;
@@ -20,12 +21,19 @@ export interface Outcome {
 /** Returns the kind of object that `name` names. */
 export function subjectOf({ kind }: Outcome): Subject {
   if (kind.startsWith('partition-')) return 'partition-set';
+  if (kind.startsWith('item-')) return 'work-set';
   return kind === 'job-stalled' ? 'queue' : 'lock';
 }
 
 /** Returns undefined unless the outcome is about a run of an election or of a set's item. */
-export function pieceOf({ kind, name, partition }: Outcome): Piece | undefined {
+export function pieceOf({ kind, name, partition, item = '' }: Outcome): Piece | undefined {
   if (kind.startsWith('partition-')) return { kind: 'partition', name, item: String(partition) };
+  if (kind.startsWith('item-')) return { kind: 'item', name, item };
   const isTerm = kind.startsWith('term-') || (kind === 'lock-stalled' && recipeOfLock(name) === 'election');
   return isTerm ? { kind: 'election', name, item: '' } : undefined;
+}
+
+/** Shortens an error or a client's name. It returns a copy, because a slice would keep the whole text in memory. */
+export function outcomeText(text: string): string {
+  return Buffer.from(text.slice(0, OUTCOME_TEXT_LENGTH_MAX)).toString();
 }

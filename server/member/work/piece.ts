@@ -1,18 +1,23 @@
-/** A piece of work is an election, or one item of a set, such as a partition. This module reads its state. */
-import { PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
+/** A piece of work is an election, a partition, or an item of a work set. This module reads its state. */
+import { PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
 import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/sets.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { type GrantEntry, isHeld } from '../../state/model/grant-entry.js';
 import { type RecipeObject, recipeObject } from '../recipe-index.js';
-import { keysUnder, lockObject, recordOf, type WorkState } from './work-state.js';
+import { deletedKeys, itemKeysOf, itemName, workersOf } from './work-set.js';
+import { type ForeignKeys, keysUnder, lockObject, recordOf, type WorkState } from './work-state.js';
 
 export interface Piece {
-  readonly kind: 'election' | 'partition';
+  readonly kind: 'election' | 'partition' | 'item';
   /** The full name of the election or set, such as `shop/partitions/mail`. */
   readonly name: ByteString;
-  /** The number of the partition. Empty for an election. */
+  /** The number of the partition, or the ID of the item. Empty for an election. */
   readonly item: ByteString;
+  /** The keys of a work set's items, if known. */
+  readonly itemKeys?: ForeignKeys | undefined;
 }
+
+export const SET_LAYOUTS = { partition: PARTITIONS_LAYOUT, item: WORK_SET_LAYOUT } as const;
 
 export interface PieceState extends WorkState {
   /** Returns how long a holder has had its lock. */
@@ -37,18 +42,30 @@ export function ownershipOf(state: PieceState, { kind, name, item }: Piece): Own
   return token === undefined ? undefined : { token, heldMs: state.ageOf(token), lockDelayMs: 0 };
 }
 
-/** Returns a test of whether the items of a set no longer exist, because its workers now use fewer partitions. */
-export function deletedItems(state: WorkState, { kind, name }: Omit<Piece, 'item'>): (item: ByteString) => boolean {
+/** Returns the keys of a work set's items as its workers name them, or else the known ones. */
+export function currentItemKeys(state: WorkState, group: Omit<Piece, 'item'>): ForeignKeys | undefined {
+  if (group.kind !== 'item') return undefined;
+  const set = objectOf(group);
+  return itemKeysOf(set, workersOf(state, set.prefix)[0]?.kv) ?? group.itemKeys;
+}
+
+/** Returns a test of whether an item no longer exists: its key is deleted, or the workers now use fewer partitions. */
+export function deletedItems(
+  state: WorkState,
+  { kind, name, itemKeys }: Omit<Piece, 'item'>,
+): (item: ByteString) => boolean {
+  if (kind === 'item') return deletedKeys(state, `${name}/`, itemKeys);
   const [worker] = kind === 'election' ? [] : keysUnder(state, `${name}/${WORKERS}`, 1);
   const count = decodeWorker(recordOf(worker))?.count ?? Infinity;
   return (item) => Number(item) >= count;
 }
 
 /** Names an item in a message. */
-export function itemText({ item }: Piece): string {
-  return `partition ${item}`;
+export function itemText({ kind, item }: Piece): string {
+  return kind === 'item' ? `item ${itemName(item)}` : `partition ${item}`;
 }
 
 export function objectOf({ kind, name }: Omit<Piece, 'item'>): RecipeObject {
-  return kind === 'election' ? lockObject(name) : recipeObject(PARTITIONS_LAYOUT.directory, `${name}/`);
+  if (kind === 'election') return lockObject(name);
+  return recipeObject(SET_LAYOUTS[kind].directory, `${name}/`);
 }

@@ -3,7 +3,7 @@
  * may become the leader that exports the metrics, so a member forwards each outcome to all its peers. Outcomes bypass
  * the log and are sent once: work that keeps failing is reported again. Members of older releases ignore them.
  */
-import { PARTITIONS_LAYOUT, QUEUE_LAYOUT } from '#common/recipes/layouts.js';
+import { PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
 import { OUTCOMES_MAX } from '#common/work-outcomes.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
@@ -42,6 +42,7 @@ export const FORWARDED_MAX = 2 * OUTCOMES_MAX;
 /** The directory that precedes the last segment of the name, for the objects that are no locks. */
 const DIRECTORIES: Partial<Record<Subject, string>> = {
   'partition-set': PARTITIONS_LAYOUT.directory,
+  'work-set': WORK_SET_LAYOUT.directory,
   queue: QUEUE_LAYOUT.directory,
 };
 

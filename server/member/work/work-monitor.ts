@@ -2,16 +2,20 @@
  * Finds stuck work in this member's state, for `quoratectl doctor`, the console and the metrics. It runs on request, in
  * slices, and reads only local state, so it works without a leader and while all consumers are dead.
  */
-import { cursorKey } from '#common/recipes/feed.js';
-import { FEED_LAYOUT, PARTITIONS_LAYOUT, QUEUE_LAYOUT, SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
+import {
+  FEED_LAYOUT,
+  PARTITIONS_LAYOUT,
+  QUEUE_LAYOUT,
+  SCHEDULE_LAYOUT,
+  WORK_SET_LAYOUT,
+} from '#common/recipes/layouts.js';
 import { JOB_STATES, type JobState, queueKeys } from '#common/recipes/queue.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { type Clock, yieldToEventLoop } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
-import type { AuthView } from '../../state/auth/auth-table.js';
 import { type Caller, MEMBER } from '../../state/model/caller.js';
-import { prefixKeyRange, singleKeyRange } from '../../state/model/key-range.js';
+import { prefixKeyRange } from '../../state/model/key-range.js';
 import type { RevisionTimes } from '../maintenance/revision-times.js';
 import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.js';
 import { AbandonedSets } from './abandoned-sets.js';
@@ -19,7 +23,8 @@ import { FeedCheck } from './feed-check.js';
 import { checkPartitions } from './partitions-check.js';
 import { checkQueue } from './queue-check.js';
 import { checkSchedule } from './schedule-check.js';
-import { countUnder, type Problem, type StuckWork, type WorkState } from './work-state.js';
+import { type ItemId, SEARCHED_KEYS_MAX, UnownedItems } from './unowned-items.js';
+import { countUnder, type Problem, type StuckWork, type WorkState, writersMayRead } from './work-state.js';
 
 const REVISIONS_MAX = 1_000;
 const SLICE_MS = 2;
@@ -30,6 +35,7 @@ export interface WorkMonitorDeps {
   readonly recipes: Pick<RecipeIndex, 'ready' | 'list'>;
   readonly times: Pick<RevisionTimes, 'ageOf'>;
   readonly clock: Clock;
+  readonly itemId: ItemId;
   /** The problems that leave no trace in the state, and that the member has remembered. Default: none. */
   readonly remembered?: () => readonly StuckWork[];
 }
@@ -38,7 +44,7 @@ export interface WorkReport {
   readonly stuck: readonly StuckWork[];
   /** The jobs of all checked queues, by state. */
   readonly jobs: Readonly<Record<JobState, number>>;
-  /** False if the index of the recipes has reached a limit, or a snapshot is replacing the state. */
+  /** False if the index of the recipes or a search has reached a limit, or a snapshot is replacing the state. */
   readonly isComplete: boolean;
 }
 
@@ -47,20 +53,26 @@ export interface WorkQuery {
   readonly caller?: Caller;
   /** Checks only this feed, such as `shop/feed/search`. */
   readonly feed?: ByteString | undefined;
+  /** Returns only what the member remembers of this work set, such as `shop/work-sets/connectors`. */
+  readonly workSet?: ByteString | undefined;
   /** Checks only the elections. */
   readonly electionsOnly?: boolean;
   /** At this time of the member's clock, the report ends incomplete. */
   readonly deadline?: number | undefined;
 }
 
+type Check = (state: WorkState, object: RecipeObject) => readonly Problem[] | Promise<readonly Problem[]>;
+
 export class WorkMonitor {
   readonly #deps: WorkMonitorDeps;
   readonly #feeds = new FeedCheck();
+  readonly #unowned: UnownedItems;
   readonly #abandoned: AbandonedSets;
   #reports = 0;
 
   constructor(deps: WorkMonitorDeps) {
     this.#deps = deps;
+    this.#unowned = new UnownedItems(deps.itemId);
     this.#abandoned = new AbandonedSets(deps.node);
   }
 
@@ -76,50 +88,48 @@ export class WorkMonitor {
     }
   }
 
-  async #check({ caller = MEMBER, feed, electionsOnly, deadline = Infinity }: WorkQuery): Promise<WorkReport> {
+  async #check(query: WorkQuery): Promise<WorkReport> {
+    const { caller = MEMBER, feed, workSet, electionsOnly, deadline = Infinity } = query;
     const { node, recipes, times, clock, remembered = () => [] } = this.#deps;
+    const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
-    const mayReveal = ({ namespace, name }: RecipeObject, keys: ByteString): boolean =>
-      caller === MEMBER ? writersMayRead(node.machine.auth, namespace + cursorKey(name), keys) : mayRead(keys);
+    // The metrics need no login.
+    const mayReveal = ({ reveals }: Pick<Problem, 'reveals'>): boolean =>
+      reveals === undefined || (caller === MEMBER ? writersMayRead(node, reveals) : mayRead(reveals.prefix));
+    const withoutKeys = (): StuckWork[] =>
+      [...this.#abandoned.check(current()), ...remembered()].filter((one) => mayRead(one.prefix) && mayReveal(one));
     const jobs = { ready: 0, delayed: 0, active: 0, dead: 0 };
-    if (electionsOnly === true) {
-      const stuck = remembered().filter(({ code, prefix }) => code === 'election-failing' && mayRead(prefix));
-      return { stuck, jobs, isComplete: true };
-    }
+    if (workSet !== undefined)
+      return { stuck: withoutKeys().filter(({ prefix }) => prefix === `${workSet}/`), jobs, isComplete: true };
+    if (electionsOnly === true)
+      return { stuck: withoutKeys().filter(({ code }) => code === 'election-failing'), jobs, isComplete: true };
     if (feed === undefined) await recipes.ready();
-    const checks: Readonly<Record<string, (state: WorkState, object: RecipeObject) => readonly Problem[]>> = {
+    const search = { keysLeft: SEARCHED_KEYS_MAX.total, isComplete: true, pause: pauses(clock, deadline), mayReveal };
+    const checks: Readonly<Record<string, Check>> = {
       [SCHEDULE_LAYOUT.directory]: (state, object) => checkSchedule(state, object, clock.wallTime()),
       [FEED_LAYOUT.directory]: (state, object) => this.#feeds.check(state, object),
       [PARTITIONS_LAYOUT.directory]: checkPartitions,
+      [WORK_SET_LAYOUT.directory]: (state, object) => this.#unowned.check(state, object, search, clock.now()),
       [QUEUE_LAYOUT.directory]: (state, { namespace, name }) => {
         const keys = queueKeys(name, namespace);
         for (const place of JOB_STATES) jobs[place] += countUnder(state, keys[place]);
         return checkQueue(state, keys, clock.wallTime());
       },
     };
-    const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
-    const withoutKeys = feed === undefined ? [...this.#abandoned.check(current()), ...remembered()] : [];
-    const stuck = withoutKeys.filter(({ prefix }) => mayRead(prefix));
-    let isComplete = true;
+    const stuck = feed === undefined ? withoutKeys() : [];
     const { machine } = node;
-    let sliceEnd = clock.now() + SLICE_MS;
     for (const [directory, check] of Object.entries(checks)) {
       const listed = feed === undefined ? recipes.list(directory) : onlyFeed(directory, feed);
-      isComplete &&= listed.isComplete;
+      search.isComplete &&= listed.isComplete;
       for (const object of listed.objects) {
-        if (clock.now() > sliceEnd) {
-          await yieldToEventLoop(clock);
-          if (clock.now() > deadline) return { stuck, jobs, isComplete: false };
-          sliceEnd = clock.now() + SLICE_MS;
-        }
+        if (!(await search.pause())) return { stuck, jobs, isComplete: false };
         if (!mayRead(object.prefix)) continue;
-        for (const problem of check(current(), object))
-          if (problem.reveals === undefined || mayReveal(object, problem.reveals))
-            stuck.push({ ...problem, ...object });
+        for (const problem of await check(current(), object))
+          if (mayReveal(problem)) stuck.push({ ...problem, ...object });
       }
     }
-    return { stuck, jobs, isComplete: isComplete && node.isServing && node.machine === machine };
+    return { stuck, jobs, isComplete: search.isComplete && node.isServing && node.machine === machine };
   }
 
   /** Returns a lower bound of the age of each revision. Throws INVALID_REVISION above REVISIONS_MAX revisions. */
@@ -130,14 +140,16 @@ export class WorkMonitor {
   }
 }
 
-/** The metrics need no login, so a user could otherwise write a cursor and read there whether a foreign key exists. */
-function writersMayRead(auth: AuthView, cursor: ByteString, prefix: ByteString): boolean {
-  if (!auth.isEnabled) return true;
-  return auth.users().every((name) => {
-    const user = auth.user(name);
-    const rights = user && auth.rightsOf(user);
-    return !rights?.mayWrite(singleKeyRange(cursor)) || rights.mayRead(prefixKeyRange(prefix));
-  });
+/** Returns a function that yields to the event loop after each slice, and resolves with false after the deadline. */
+function pauses(clock: Clock, deadline: number): () => Promise<boolean> {
+  let sliceEnd = clock.now() + SLICE_MS;
+  return async (): Promise<boolean> => {
+    if (clock.now() <= sliceEnd) return true;
+    await yieldToEventLoop(clock);
+    if (clock.now() > deadline) return false;
+    sliceEnd = clock.now() + SLICE_MS;
+    return true;
+  };
 }
 
 function onlyFeed(directory: string, feed: ByteString): RecipeObjects {

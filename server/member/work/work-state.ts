@@ -1,7 +1,7 @@
 /** The input and result types of the checks for stuck work. The checks use only local state. */
 import type { ByteString } from '../../lib/bytes.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
+import { prefixKeyRange, singleKeyRange } from '../../state/model/key-range.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { RecipeObject } from '../recipe-index.js';
@@ -16,6 +16,9 @@ export const PROBLEM_CODES = [
   'feed-stalled',
   'partitions-unowned',
   'partitions-failing',
+  'items-unowned',
+  'items-failing',
+  'worker-suspect',
   'election-failing',
   'lock-blocked',
   'work-stalled',
@@ -25,14 +28,20 @@ export const PROBLEM_CODES = [
 export const STUCK_MS = 20_000;
 
 /** The kinds of object whose callbacks can stall. */
-export type Subject = 'lock' | 'queue' | 'partition-set';
+export type Subject = 'lock' | 'queue' | 'partition-set' | 'work-set';
 
-/** One of the partitions that a problem concerns. */
+/** One of the partitions or items that a problem concerns. */
 export interface ProblemItem {
   readonly item: ByteString;
   readonly failures: number;
   readonly client: string;
   readonly error: string;
+}
+
+/** A prefix outside an object's own keys, and the key into which a client has written that prefix. */
+export interface ForeignKeys {
+  readonly prefix: ByteString;
+  readonly namedIn: ByteString;
 }
 
 /** The field comments of `StuckWork` in diagnosis.proto describe what each field means for each code. */
@@ -46,14 +55,16 @@ export interface Problem {
   readonly items?: readonly ProblemItem[];
   readonly token?: number;
   readonly expiry?: { readonly owner: string; readonly remainingMs: number } | undefined;
-  /** A prefix outside the object's own keys, about which the problem reveals something. */
-  readonly reveals?: ByteString;
+  /** The keys about which the problem reveals something. */
+  readonly reveals?: ForeignKeys;
+  /** The items of a work set. */
+  readonly itemKeys?: ForeignKeys | undefined;
 }
 
 export type StuckWork = Problem & RecipeObject;
 
 export interface WorkState {
-  readonly machine: Pick<StateMachine, 'keyIndex' | 'grants'>;
+  readonly machine: Pick<StateMachine, 'keyIndex' | 'grants' | 'auth'>;
   /** Returns a lower bound of the time since the store reached `revision`. */
   readonly ageOf: (revision: number) => number;
 }
@@ -64,6 +75,19 @@ const TEXT_LENGTH_MAX = 500;
 
 export function countUnder({ machine }: Pick<WorkState, 'machine'>, prefix: ByteString): number {
   return machine.keyIndex.countLive(prefixKeyRange(prefix));
+}
+
+/** Whether every user who could have named the keys may read them. Others could otherwise learn whether a key exists. */
+export function writersMayRead(
+  { machine: { auth } }: Pick<WorkState, 'machine'>,
+  { prefix, namedIn }: ForeignKeys,
+): boolean {
+  if (!auth.isEnabled) return true;
+  return auth.users().every((name) => {
+    const user = auth.user(name);
+    const rights = user && auth.rightsOf(user);
+    return !rights?.mayWrite(singleKeyRange(namedIn)) || rights.mayRead(prefixKeyRange(prefix));
+  });
 }
 
 /** Returns the first `max` keys under `prefix`. */

@@ -107,6 +107,7 @@ async function serveRecipes(member: KeyspaceMember, request: RecipesRequest, con
       name: bytesFrom(name),
     })),
     isComplete: reply.isComplete,
+    hasWorkSets: true,
   });
 }
 

@@ -1,16 +1,20 @@
 /** Converts the outcomes that clients report, and that members forward to each other. */
 import type { ReportRequest, WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
-import { OUTCOME_KINDS, OUTCOME_NAME_BYTES_MAX, OUTCOME_TEXT_LENGTH_MAX, OUTCOMES_MAX } from '#common/work-outcomes.js';
+import { ITEM_ID_BYTES_MAX } from '#common/recipes/work-sets.js';
+import { OUTCOME_KINDS, OUTCOME_NAME_BYTES_MAX, OUTCOMES_MAX } from '#common/work-outcomes.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { Outcome } from '../../member/work/outcome.js';
+import { type Outcome, outcomeText } from '../../member/work/outcome.js';
 
 /** Throws INVALID_GRANT if the request exceeds a limit. */
 export function outcomesFromRequest({ outcomes }: ReportRequest): readonly Outcome[] {
   if (outcomes.length > OUTCOMES_MAX)
     throw new QuorateError('INVALID_GRANT', `${outcomes.length} outcomes, at most ${OUTCOMES_MAX}`);
-  for (const { name } of outcomes) {
+  for (const { kind, name, item = '' } of outcomes) {
+    const itemBytes = Buffer.byteLength(item);
+    if (itemBytes > ITEM_ID_BYTES_MAX || (itemBytes === 0 && kind.startsWith('item-')))
+      throw new QuorateError('INVALID_GRANT', `an item of ${itemBytes} bytes, from 1 to ${ITEM_ID_BYTES_MAX}`);
     if (name.length === 0 || name.length > OUTCOME_NAME_BYTES_MAX)
       throw new QuorateError('INVALID_GRANT', `a name of ${name.length} bytes, from 1 to ${OUTCOME_NAME_BYTES_MAX}`);
   }
@@ -22,16 +26,16 @@ export function outcomesFromWire(outcomes: readonly WorkOutcome[]): readonly Out
   return outcomes.flatMap((outcome) => {
     const kind = OUTCOME_KINDS.find((known) => known === outcome.kind);
     if (kind === undefined) return [];
-    const texts = { error: cut(outcome.error), client: cut(outcome.client) };
-    return { ...outcome, ...texts, kind, name: byteStringFrom(outcome.name), token: clampedInteger(outcome.token) };
+    const texts = { error: outcomeText(outcome.error), client: outcomeText(outcome.client) };
+    const names = {
+      name: byteStringFrom(outcome.name),
+      item: outcome.item && byteStringFrom(Buffer.from(outcome.item)),
+    };
+    return { ...outcome, ...texts, ...names, kind, token: clampedInteger(outcome.token) };
   });
 }
 
 export function outcomeToWire(outcome: Outcome): WorkOutcome {
-  return { ...outcome, name: bytesFrom(outcome.name), token: BigInt(outcome.token) };
-}
-
-/** Returns a copy, because a slice would keep the whole text in memory. */
-function cut(text: string): string {
-  return Buffer.from(text.slice(0, OUTCOME_TEXT_LENGTH_MAX)).toString();
+  const item = outcome.item && bytesFrom(outcome.item).toString();
+  return { ...outcome, name: bytesFrom(outcome.name), item, token: BigInt(outcome.token) };
 }

@@ -19,7 +19,7 @@ export type OutcomeSink = Pick<ReportedWork, 'fromClient'>;
 
 /** The most problems of one code in a response, so that one kind of problem cannot displace the others. */
 const PROBLEMS_PER_CODE_MAX = 50;
-/** The most items in a response, and the most bytes of their names and texts. The problems share them evenly. */
+/** The most items in a response, and the most bytes of their names and texts. */
 const ITEMS_MAX = { count: 1_000, bytes: 512 * 1024 } as const;
 /** The heap of a response, and of one requested revision with its age. A revision can take one byte. */
 const RESPONSE_BYTES = 2 * 1024 * 1024;
@@ -39,10 +39,11 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK, sink?: OutcomeSink)
   calls.serve(
     DiagnosisDefinition,
     stuck,
-    async ({ feed, electionsOnly = false }, { options }) => {
+    async ({ feed, workSet, electionsOnly = false }, { options }) => {
       const report = await work.report({
         caller: options.caller ?? NOBODY,
         feed: feed.length === 0 ? undefined : byteStringFrom(feed),
+        workSet: workSet && byteStringFrom(workSet),
         electionsOnly,
         deadline: options.deadline,
       });
@@ -52,9 +53,9 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK, sink?: OutcomeSink)
           .sort((a, b) => b.count - a.count)
           .slice(0, PROBLEMS_PER_CODE_MAX),
       );
-      const shares = Math.max(1, listed.filter(({ items = [] }) => items.length > 0).length);
+      const items = itemsToWire(listed);
       return {
-        work: listed.map((one) => toWire(one, shares)),
+        work: listed.map((one) => toWire(one, items.get(one) ?? [])),
         more: !report.isComplete || listed.length < report.stuck.length,
       };
     },
@@ -80,7 +81,7 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK, sink?: OutcomeSink)
   );
 }
 
-function toWire(work: StuckWork, shares: number): WireStuckWork {
+function toWire(work: StuckWork, items: StuckItem[]): WireStuckWork {
   const { code, count, client = '', error = '', subject = '', token = 0 } = work;
   const names = { namespace: bytesFrom(work.namespace), name: bytesFrom(work.name) };
   return {
@@ -93,16 +94,28 @@ function toWire(work: StuckWork, shares: number): WireStuckWork {
     subject,
     token: BigInt(token),
     ...work.expiry,
-    items: itemsToWire(work, shares),
+    items,
+    itemPrefix: work.itemKeys && bytesFrom(work.itemKeys.prefix.slice(work.namespace.length)),
   };
 }
 
-/** Returns as many items as fit into one of `shares` equal parts of the limits. */
-function itemsToWire({ items = [] }: StuckWork, shares: number): StuckItem[] {
+/** Returns the items of each problem that fit into the limits. The problems take turns, so none displaces another. */
+function itemsToWire(problems: readonly StuckWork[]): ReadonlyMap<StuckWork, StuckItem[]> {
+  const lists = new Map(problems.map((problem) => [problem, [] as StuckItem[]]));
+  let count = 0;
   let bytes = 0;
-  return items.slice(0, ITEMS_MAX.count / shares).flatMap(({ item, failures, client, error }) => {
+  // A problem that is set again goes to the end of the map, where this loop visits it again.
+  const turns = new Map(lists);
+  for (const [problem, list] of turns) {
+    turns.delete(problem);
+    const next = problem.items?.[list.length];
+    if (next === undefined) continue;
+    const { item, failures, client, error } = next;
+    count += 1;
     bytes += item.length + Buffer.byteLength(client) + Buffer.byteLength(error);
-    if (bytes > ITEMS_MAX.bytes / shares) return [];
-    return [{ name: bytesFrom(item), failures: Math.min(failures, COUNT_MAX), client, error }];
-  });
+    if (count > ITEMS_MAX.count || bytes > ITEMS_MAX.bytes) break;
+    list.push({ name: bytesFrom(item), failures: Math.min(failures, COUNT_MAX), client, error });
+    turns.set(problem, list);
+  }
+  return lists;
 }

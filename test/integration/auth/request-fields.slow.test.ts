@@ -101,6 +101,7 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'WorkOutcome.item': NEEDS_MONITOR,
   'StuckRequest.feed': NEEDS_MONITOR,
   'StuckRequest.elections_only': NEEDS_MONITOR,
+  'StuckRequest.work_set': NEEDS_MONITOR,
   'RevisionAgesRequest.revisions': NEEDS_MONITOR,
   'GrantAcquireRequest.subscribe': 'It needs a session and a held lock: see notices.slow.test.ts in test/client.',
   'GrantAcquireRequest.read': 'It needs a session and a free lock: see grant-values.slow.test.ts in test/client.',

@@ -377,6 +377,7 @@ export interface ClusterEvent {
    *   grant-forced        an operator forcibly released a lock, permit or leadership, or a client stole a lock
    *   grant-stalled       a client reported to this member that it has aborted a stalled callback
    *   grants-lost         the number of such losses that exceeded the rate limit of the four kinds above
+   *   items-failing       items of a work set have begun to fail. Only the leader records it
    *   leases-expired      many leases expired within seconds
    *   leases-waiting      leases with an outage grace are past their TTL, and wait for their clients
    *   history-compacted   this member had the oldest history compacted, to avoid a NOSPACE alarm
@@ -401,11 +402,14 @@ export interface ClusterEvent {
   user: string;
   /** The index of the log entry that caused the event, or 0 if there is none. It is the same on every member. */
   logIndex: bigint;
-  /** For `grant-stalled`, the kind of object that `lock` names: `lock`, `queue` or `partition-set`. Since 0.10.0. */
+  /**
+   * For `grant-stalled` and `items-failing`, the kind of object that `lock` names: `lock`, `queue`, `partition-set` or
+   * `work-set`. Since 0.10.0.
+   */
   subject?:
     | string
     | undefined;
-  /** Names the stalled part of a set for display, such as `partition 7`. It is visible together with `lock`. */
+  /** Names the stalled or failing parts of a set for display, such as `partition 7`. It is visible together with `lock`. */
   item?: string | undefined;
 }
 
@@ -414,7 +418,14 @@ export interface StuckRequest {
   /** The full name of the only feed to check, such as `shop/feed/search`. Empty checks all work. */
   feed: Buffer;
   /** Checks only the elections. Releases up to 0.8.0 ignore this field. */
-  electionsOnly?: boolean | undefined;
+  electionsOnly?:
+    | boolean
+    | undefined;
+  /**
+   * The full name of a work set, such as `shop/work-sets/connectors`. The response then has only the problems of that set
+   * that its keys do not show. Releases up to 0.9.0 ignore this field.
+   */
+  workSet?: Buffer | undefined;
 }
 
 /** The work that is stuck. */
@@ -438,6 +449,9 @@ export interface StuckWork {
    *   feed-stalled        changes wait for a feed whose cursor does not advance
    *   partitions-unowned  `count` partitions of a set have no owner
    *   partitions-failing  the runs of `count` partitions of a set keep failing
+   *   items-unowned       `count` items of a work set have no worker
+   *   items-failing       `count` items of a work set keep failing, or have an invalid value
+   *   worker-suspect      the items of a work set fail on the worker `client`, and work on the others
    *   election-failing    the last `count` terms of an election failed
    *   lock-blocked        `count` requests have timed out behind one holder, during a minute or more
    *   work-stalled        `count` callbacks have stalled, each within ten minutes of the next
@@ -447,18 +461,21 @@ export interface StuckWork {
   namespace: Buffer;
   /** The name of the object, as it appears in its keys. */
   name: Buffer;
-  /** The number of affected runs, jobs or partitions. */
+  /** The number of affected runs, jobs, partitions or items. */
   count: number;
   /** A lower bound of the time for which the runs, jobs, changes or partitions have been affected. */
   ageMs: bigint;
   /**
-   * The name of the client that ran the schedule, consumes the feed, or was the last worker of a partition set that has
+   * The name of the client that ran the schedule, consumes the feed, or was the last worker of a set that has
    * none left. For the other codes, the client of the holder, or of the newest failure or stall. May be empty.
    */
   client: string;
-  /** The error of the newest failed run, or of the first dead letter. May be empty. */
+  /**
+   * The error of the newest failed run, or of the first dead letter. For `items-unowned`, the limit that a worker has
+   * reached. May be empty.
+   */
   error: string;
-  /** For `work-stalled`, the kind of object: `lock`, `queue` or `partition-set`. */
+  /** For `work-stalled`, the kind of object: `lock`, `queue`, `partition-set` or `work-set`. */
   subject?:
     | string
     | undefined;
@@ -466,8 +483,15 @@ export interface StuckWork {
   token?:
     | bigint
     | undefined;
-  /** The failing or stalled partitions. A response has at most 1,000 of them. Since 0.10.0. */
+  /**
+   * The failing, stalled or unowned partitions or items. A response has at most 1,000 of them, and prefers those with rare
+   * errors. Since 0.10.0.
+   */
   items: StuckItem[];
+  /** For `items-unowned` and `items-failing`, the prefix of the items in `namespace`, if the member knows it. */
+  itemPrefix?:
+    | Buffer
+    | undefined;
   /** For `lock-blocked`, the owner ID of a holder whose lock expires. Since 0.10.0. */
   owner?:
     | string
@@ -476,9 +500,9 @@ export interface StuckWork {
   remainingMs?: number | undefined;
 }
 
-/** One of the partitions that a problem concerns. */
+/** One of the partitions or items that a problem concerns. */
 export interface StuckItem {
-  /** The number of the partition, in decimal. */
+  /** The number of the partition in decimal, or the ID of the item, as in the set's keys. */
   name: Buffer;
   /** The number of its failed runs in a row, or of its stalls. */
   failures: number;
@@ -2893,7 +2917,7 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
 };
 
 function createBaseStuckRequest(): StuckRequest {
-  return { feed: Buffer.alloc(0), electionsOnly: undefined };
+  return { feed: Buffer.alloc(0), electionsOnly: undefined, workSet: undefined };
 }
 
 export const StuckRequest: MessageFns<StuckRequest> = {
@@ -2903,6 +2927,9 @@ export const StuckRequest: MessageFns<StuckRequest> = {
     }
     if (message.electionsOnly !== undefined) {
       writer.uint32(16).bool(message.electionsOnly);
+    }
+    if (message.workSet !== undefined) {
+      writer.uint32(26).bytes(message.workSet);
     }
     return writer;
   },
@@ -2936,6 +2963,14 @@ export const StuckRequest: MessageFns<StuckRequest> = {
             message.electionsOnly = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.workSet = Buffer.from(reader.bytes());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2955,6 +2990,7 @@ export const StuckRequest: MessageFns<StuckRequest> = {
     const message = createBaseStuckRequest();
     message.feed = object.feed ?? Buffer.alloc(0);
     message.electionsOnly = object.electionsOnly ?? undefined;
+    message.workSet = object.workSet ?? undefined;
     return message;
   },
 };
@@ -3038,6 +3074,7 @@ function createBaseStuckWork(): StuckWork {
     subject: undefined,
     token: undefined,
     items: [],
+    itemPrefix: undefined,
     owner: undefined,
     remainingMs: undefined,
   };
@@ -3080,6 +3117,9 @@ export const StuckWork: MessageFns<StuckWork> = {
     }
     for (const v of message.items) {
       StuckItem.encode(v!, writer.uint32(82).fork()).join();
+    }
+    if (message.itemPrefix !== undefined) {
+      writer.uint32(90).bytes(message.itemPrefix);
     }
     if (message.owner !== undefined) {
       writer.uint32(98).string(message.owner);
@@ -3183,6 +3223,14 @@ export const StuckWork: MessageFns<StuckWork> = {
             message.items.push(StuckItem.decode(reader, reader.uint32()));
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.itemPrefix = Buffer.from(reader.bytes());
+            continue;
+          }
           case 12: {
             if (tag !== 98) {
               break;
@@ -3226,6 +3274,7 @@ export const StuckWork: MessageFns<StuckWork> = {
     message.subject = object.subject ?? undefined;
     message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : undefined;
     message.items = object.items?.map((e) => StuckItem.fromPartial(e)) || [];
+    message.itemPrefix = object.itemPrefix ?? undefined;
     message.owner = object.owner ?? undefined;
     message.remainingMs = object.remainingMs ?? undefined;
     return message;

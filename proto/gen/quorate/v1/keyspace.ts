@@ -138,7 +138,7 @@ export interface HistoryResponse {
 
 /** Selects a recipe. */
 export interface RecipesRequest {
-  /** `cron/`, `queue/`, `feed/`, `partitions/` or `registry/`. */
+  /** `cron/`, `queue/`, `feed/`, `partitions/`, `work-sets/` or `registry/`. */
   directory: string;
   /** Reads the member's local state, which needs no leader. */
   serializable: boolean;
@@ -162,6 +162,8 @@ export interface RecipesResponse {
   objects: RecipeObject[];
   /** False if the member's index has omitted objects. It holds 5,000 per recipe, with prefixes of up to 512 bytes. */
   isComplete: boolean;
+  /** True if the member indexes `work-sets/`. Releases up to 0.9.0 return no objects for that directory. */
+  hasWorkSets?: boolean | undefined;
 }
 
 function createBaseChildrenRequest(): ChildrenRequest {
@@ -1088,7 +1090,7 @@ export const RecipeObject: MessageFns<RecipeObject> = {
 };
 
 function createBaseRecipesResponse(): RecipesResponse {
-  return { header: undefined, objects: [], isComplete: false };
+  return { header: undefined, objects: [], isComplete: false, hasWorkSets: undefined };
 }
 
 export const RecipesResponse: MessageFns<RecipesResponse> = {
@@ -1101,6 +1103,9 @@ export const RecipesResponse: MessageFns<RecipesResponse> = {
     }
     if (message.isComplete !== false) {
       writer.uint32(24).bool(message.isComplete);
+    }
+    if (message.hasWorkSets !== undefined) {
+      writer.uint32(32).bool(message.hasWorkSets);
     }
     return writer;
   },
@@ -1142,6 +1147,14 @@ export const RecipesResponse: MessageFns<RecipesResponse> = {
             message.isComplete = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasWorkSets = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1164,6 +1177,7 @@ export const RecipesResponse: MessageFns<RecipesResponse> = {
       : undefined;
     message.objects = object.objects?.map((e) => RecipeObject.fromPartial(e)) || [];
     message.isComplete = object.isComplete ?? false;
+    message.hasWorkSets = object.hasWorkSets ?? undefined;
     return message;
   },
 };
@@ -1201,7 +1215,7 @@ export const KeyspaceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Returns the schedules, queues, feeds, partition sets or services of all namespaces. */
+    /** Returns the schedules, queues, feeds, partition sets, work sets or services of all namespaces. */
     recipes: {
       name: "Recipes",
       requestType: RecipesRequest as typeof RecipesRequest,
@@ -1246,7 +1260,7 @@ export const KeyspaceService = {
     responseSerialize: (value: HistoryResponse): Buffer => Buffer.from(HistoryResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): HistoryResponse => HistoryResponse.decode(value),
   },
-  /** Returns the schedules, queues, feeds, partition sets or services of all namespaces. */
+  /** Returns the schedules, queues, feeds, partition sets, work sets or services of all namespaces. */
   recipes: {
     path: "/quorate.v1.Keyspace/Recipes" as const,
     requestStream: false as const,
@@ -1265,7 +1279,7 @@ export interface KeyspaceServer extends UntypedServiceImplementation {
   usage: handleUnaryCall<UsageRequest, UsageResponse>;
   /** Returns the changes of one key since the last compaction, newest first. */
   history: handleUnaryCall<HistoryRequest, HistoryResponse>;
-  /** Returns the schedules, queues, feeds, partition sets or services of all namespaces. */
+  /** Returns the schedules, queues, feeds, partition sets, work sets or services of all namespaces. */
   recipes: handleUnaryCall<RecipesRequest, RecipesResponse>;
 }
 
@@ -1318,7 +1332,7 @@ export interface KeyspaceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: HistoryResponse) => void,
   ): ClientUnaryCall;
-  /** Returns the schedules, queues, feeds, partition sets or services of all namespaces. */
+  /** Returns the schedules, queues, feeds, partition sets, work sets or services of all namespaces. */
   recipes(
     request: RecipesRequest,
     callback: (error: ServiceError | null, response: RecipesResponse) => void,

@@ -55,7 +55,7 @@ export interface WorkOutcome {
   delayMs?:
     | number
     | undefined;
-  /** The ID of a work set's item, as in the set's keys. At most 128 bytes. Since 0.10.0. */
+  /** The ID of a work set's item, as in the set's keys. From 1 to 128 bytes. Since 0.10.0. */
   item?: string | undefined;
 }
 

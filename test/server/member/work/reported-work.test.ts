@@ -5,7 +5,7 @@ import { FailingWork, ITEMS_MAX } from '../../../../server/member/work/failing-w
 import { RECORDS_MAX } from '../../../../server/member/work/named-records.js';
 import type { Outcome } from '../../../../server/member/work/outcome.js';
 import { FORWARDED_MAX, ReportedWork } from '../../../../server/member/work/reported-work.js';
-import { outcomesFromRequest } from '../../../../server/rpc/admin/work-outcomes.js';
+import { outcomesFromRequest, outcomeToWire } from '../../../../server/rpc/admin/work-outcomes.js';
 import { MEMBER } from '../../../../server/state/model/caller.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { TestClock } from '../../../../server/testing/test-clock.js';
@@ -52,6 +52,13 @@ function startMember() {
 }
 
 describe('ReportedWork', () => {
+  it('ignores an item whose name is not that of a work set', () => {
+    const { work, report } = startMember();
+    const failed = { kind: 'item-failed', item: 'acme', count: 3 } as const;
+    report({ ...failed, name: 'shop/mine/hub' }, { ...failed, name: 'shop/work-sets/hub' });
+    expect(work.problems()).toMatchObject([{ code: 'items-failing', prefix: 'shop/work-sets/hub/' }]);
+  });
+
   it('counts each failed term once, in any order, and names the newest', () => {
     const { work, report } = startMember();
     report({ token: 9, client: 'b' }, { token: 5 }, { token: 5 });
@@ -144,6 +151,15 @@ describe('the request of Diagnosis.Report', () => {
     expect(() => outcomesFromRequest({ outcomes })).toThrow('257 outcomes, at most 256');
     const long = { ...outcome, name: Buffer.alloc(1_025) };
     expect(() => outcomesFromRequest({ outcomes: [long] })).toThrow('a name of 1025 bytes, from 1 to 1024');
+    for (const item of ['', 'ü'.repeat(65)]) {
+      const outcomes = [{ ...outcome, kind: 'item-failed', item }];
+      expect(() => outcomesFromRequest({ outcomes })).toThrow(`an item of ${2 * item.length} bytes, from 1 to 128`);
+    }
+  });
+
+  it('keeps its item when it is forwarded', () => {
+    const received = outcomesFromRequest({ outcomes: [{ ...outcome, kind: 'item-failed', item: 'büro' }] });
+    expect(received.map(outcomeToWire)).toMatchObject([{ item: 'büro' }]);
   });
 
   it('loses long texts and unknown kinds', () => {

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { itemId } from '../../../../common/platform/item-id.js';
 import { encodeJob } from '../../../../common/recipes/queue.js';
 import { REPORTS_MAX, WorkMonitor } from '../../../../server/member/work/work-monitor.js';
 import { RecipeIndex } from '../../../../server/member/recipe-index.js';
@@ -18,6 +19,7 @@ async function monitorOf(keys: Readonly<Record<string, string>>, isServing = tru
     recipes,
     times: { ageOf: (at) => (at === Infinity ? 0 : 60_000) },
     clock: systemClock,
+    itemId,
   });
 }
 
