@@ -14,6 +14,8 @@ export interface Text {
   readonly to?: Route | undefined;
   readonly tone?: Tone | undefined;
   readonly isCode?: boolean;
+  /** The text is a list, which is shortened later than other text. */
+  readonly isLong?: boolean;
 }
 
 export type Cell = string | number | Text | { readonly at: number } | { readonly actions: readonly Action[] } | null;

@@ -53,7 +53,7 @@ async function liveNames(
   const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);
   const timer = setTimeout(() => ending.abort(new Error('late')), NAMES_MS);
   try {
-    return await fetchCompletions(cluster, what, typed);
+    return await fetchCompletions(cluster, what, typed, line.args);
   } finally {
     clearTimeout(timer);
     await cluster.close();

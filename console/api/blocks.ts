@@ -6,7 +6,7 @@ import type { Request } from './request.js';
 export const PAGE_ROWS = 50;
 /** The refresh interval of the screens that search the keys for namespaces and names. */
 export const LIST_REFRESH_MS = 5_000;
-const TEXT_LENGTH_MAX = 600;
+const TEXT_LENGTH_MAX = { usual: 600, long: 2_400 } as const;
 /** Fields that hold parameters or a whole value, which must reach the page unchanged. */
 const VERBATIM = new Set(['to', 'args', 'id', 'content', 'before']);
 
@@ -106,13 +106,17 @@ export function duration(ms: number | undefined): string | undefined {
 }
 
 /** Escapes control and bidirectional characters in all text of a response, and shortens long text. */
-export function printable<Value>(value: Value): Value {
+export function printable<Value>(value: Value, max: number = TEXT_LENGTH_MAX.usual): Value {
   if (typeof value === 'string') {
-    const text = oneLine(value.slice(0, TEXT_LENGTH_MAX));
-    return (value.length > TEXT_LENGTH_MAX ? `${text}...` : text) as Value;
+    const text = oneLine(value.slice(0, max));
+    return (value.length > max ? `${text}...` : text) as Value;
   }
-  if (Array.isArray(value)) return value.map(printable) as Value;
+  if (Array.isArray(value)) return value.map((one) => printable(one)) as Value;
   if (typeof value !== 'object' || value === null) return value;
-  const fields = Object.entries(value).map(([name, field]) => [name, VERBATIM.has(name) ? field : printable(field)]);
+  const fieldMax = 'isLong' in value ? TEXT_LENGTH_MAX.long : max;
+  const fields = Object.entries(value).map(([name, field]) => [
+    name,
+    VERBATIM.has(name) ? field : printable(field, fieldMax),
+  ]);
   return Object.fromEntries(fields) as Value;
 }

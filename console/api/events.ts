@@ -22,6 +22,7 @@ const EVENT_TONES: Readonly<Record<string, Tone>> = {
   'grant-forced': 'warning',
   'grant-stalled': 'warning',
   'grants-lost': 'warning',
+  'items-failing': 'warning',
   'leases-expired': 'warning',
   'leases-waiting': 'warning',
   warning: 'warning',
@@ -64,7 +65,8 @@ export const events: View = async (request) => {
         columns: {
           Time: ({ wallTimeMs: at }) => ({ at }),
           Kind: ({ kind }) => state(EVENT_TONES[kind] ?? 'neutral', kind),
-          Event: eventText,
+          Event: (event) =>
+            event.kind === 'items-failing' ? { text: eventText(event), isLong: true } : eventText(event),
           Lock: lockCell,
           'Seen by': ({ members }) => code(members.toSorted().join(', ')),
         },
@@ -76,7 +78,7 @@ export const events: View = async (request) => {
 /** Returns a table of the latest locks that were lost within an hour and that the user may read, if there are any. */
 export function recentLosses(members: readonly MemberView[]): readonly Block[] {
   const losses = mergeEvents(members).filter(
-    ({ lock, wallTimeMs }) => lock.length > 0 && wallTimeMs > Date.now() - HOUR_MS,
+    ({ kind, lock, wallTimeMs }) => kind.startsWith('grant') && lock.length > 0 && wallTimeMs > Date.now() - HOUR_MS,
   );
   if (losses.length === 0) return [];
   return [
@@ -98,7 +100,7 @@ export function recentLosses(members: readonly MemberView[]): readonly Block[] {
 
 function lockCell({ lock, subject }: MergedEvent): Cell {
   if (lock.length === 0) return null;
-  if (subject === 'queue' || subject === 'partition-set')
+  if (subject === 'queue' || subject === 'partition-set' || subject === 'work-set')
     return code(lock, { screen: subject, name: Buffer.from(lock).toString() });
   return code(lock, { screen: 'lock', name: encodeName(lock) });
 }

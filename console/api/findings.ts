@@ -51,6 +51,7 @@ function linkTo({ kind, name }: Subject): Text {
       return code(bytesOfId(name), { screen: 'lock', name });
     case 'feed':
     case 'partition-set':
+    case 'work-set':
     case 'queue':
     case 'schedule':
       return code(name, { screen: kind, name });

@@ -17,12 +17,15 @@ import { queue, QUEUE_ACTIONS } from './queues.js';
 import { type Act, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
 import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.js';
+import { workSet, workSets } from './work-sets.js';
 
 const VIEWS = new Map<string, View>([
   ...Object.entries({ overview, members, locks, lock, keys, key, schedules, schedule, services, service }),
   ...Object.entries({
     partitions,
     'partition-set': partitionSet,
+    'work-sets': workSets,
+    'work-set': workSet,
     queues,
     queue,
     feeds,
@@ -58,7 +61,7 @@ const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
 const REJECTED = 422;
 /** The parameters that the audit log records. The new value of a key may be a secret, so it is not among them. */
 const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'error', 'token', 'revision', 'source'];
-const NAMESPACED = ['schedules', 'services', 'partitions', 'queues', 'feeds'];
+const NAMESPACED = ['schedules', 'services', 'partitions', 'work-sets', 'queues', 'feeds'];
 
 export const view: ConsoleApi['view'] = async (name, params, access) => {
   const { member, cluster, user, hasLeader, readOnlyReason } = access;

@@ -32,7 +32,7 @@ interface ListSpec<Info> extends Pick<TableSpec<Info>, 'title' | 'columns' | 'ex
   readonly detail: string;
 }
 
-function listView<Info extends { readonly name: string }>(
+export function listView<Info extends { readonly name: string }>(
   recipe: Recipe<Info>,
   { detail, ...spec }: ListSpec<Info>,
 ): View {
@@ -73,6 +73,8 @@ export const leaseLink = (lease: string | undefined): Cell =>
   lease === undefined ? null : code(lease, { screen: 'lease', lease });
 /** Shows a count that should be 0 as a warning if it is not. */
 export const problems = (count: number): Cell => (count === 0 ? 0 : state('warning', count.toLocaleString('en')));
+export const workerState = ({ isSuspect }: { readonly isSuspect: boolean }): Cell =>
+  isSuspect ? state('warning', 'suspect') : state('good', 'active');
 export const truncation = ({ isTruncated }: { readonly isTruncated: boolean }): readonly Block[] =>
   isTruncated ? [notice('neutral', 'There are more entries than the console reads.')] : [];
 const countIn = ({ instances }: ServiceInfo, wanted: string): number =>
@@ -123,6 +125,7 @@ export const partitionSet = detailView(partitionSets, 'Partitions', (request, se
   facts({
     Partitions: set.count,
     Unowned: rangesText(set.unowned),
+    Failing: rangesText(set.failing),
     Orphaned: rangesText(set.orphaned.map(({ index }) => index)),
   }),
   table({
@@ -132,6 +135,7 @@ export const partitionSet = detailView(partitionSets, 'Partitions', (request, se
     empty: 'The partitions have no workers.',
     columns: {
       Worker: ({ name = '' }) => code(name),
+      State: workerState,
       Count: (worker) => worker.partitions.length,
       Partitions: (worker) => rangesText(worker.partitions.map(({ index }) => index)),
       Lease: ({ lease }) => leaseLink(lease),

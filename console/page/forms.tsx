@@ -67,7 +67,10 @@ export function Filters({
       string,
       string,
     ][];
-    location.hash = hrefOf({ ...Object.fromEntries(values), screen: route.screen });
+    // The screen of one object keeps its subject.
+    const { name, namespace } = route;
+    const subject = name === undefined ? {} : { name, ...(namespace !== undefined && { namespace }) };
+    location.hash = hrefOf({ ...subject, ...Object.fromEntries(values), screen: route.screen });
   };
   // The fields follow the route, but a refresh of the screen must not overwrite what the user is typing.
   useLayoutEffect(() => {

@@ -11,6 +11,7 @@ export const SECTIONS = [
   { screen: 'schedules', label: 'Schedules', key: 's', detail: 'schedule' },
   { screen: 'services', label: 'Services', key: 'v', detail: 'service' },
   { screen: 'partitions', label: 'Partitions', key: 'p', detail: 'partition-set' },
+  { screen: 'work-sets', label: 'Work sets', key: 'w', detail: 'work-set' },
   { screen: 'queues', label: 'Queues', key: 'q', detail: 'queue' },
   { screen: 'feeds', label: 'Feeds', key: 'f', detail: 'feed' },
   { screen: 'leases', label: 'Leases', key: 't', detail: 'lease' },

@@ -18,7 +18,7 @@ export function nextWords(words: readonly string[], typed: string, commands: rea
   if (value !== undefined) return value.includes('|') ? only(value.split('|')) : { candidates: [], names: value };
   if (typed.startsWith('-')) return { candidates: known.map(optionCandidate) };
   if (command === undefined) return { candidates: commandWords(line.words, commands) };
-  const place = command.args.split(/\s+/)[line.args.length] ?? '';
+  const place = (command.completes ?? command.args).split(/\s+/)[line.args.length] ?? '';
   if (place.includes('|')) return only(place.split('|'));
   return {
     candidates: place === 'SHELL' ? only(['bash', 'zsh', 'fish']).candidates : [],

@@ -118,8 +118,9 @@ function evidence(view: ClusterView): string {
   const { members, collectedAt } = view;
   const history = retentionText(members);
   const all = mergeEvents(members);
-  // Compactions and lost locks can be frequent, and would displace an alarm or an election.
-  const isFrequent = (kind: string): boolean => kind === 'history-compacted' || isLostLock(kind);
+  // Compactions, failing items and lost locks can be frequent, and would displace an alarm or an election.
+  const isFrequent = (kind: string): boolean =>
+    ['history-compacted', 'items-failing'].includes(kind) || isLostLock(kind);
   const newest = new Map(all.map((event) => [event.kind, event]));
   const happened = all
     .filter((event) => !isFrequent(event.kind) || newest.get(event.kind) === event)

@@ -1,18 +1,13 @@
 /** `partitions list`, `partitions show` and `partitions release`. */
-import {
-  type OwnedPartition,
-  partitionSets,
-  type PartitionWorker,
-  rangesText,
-  releasePartition,
-} from '../inspect/partitions.js';
+import { partitionsPrefix } from '#common/recipes/partitions.js';
+import { type OwnedPartition, partitionSets, type PartitionWorker, rangesText } from '../inspect/partitions.js';
+import { releaseOwner } from '../inspect/sets.js';
 import { Failure } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { type Column, grid, pairs } from '../output/grid.js';
-import { oneLine } from '../output/text.js';
-import { doneView, rawLines } from '../output/view.js';
+import { rawLines } from '../output/view.js';
 import type { Command } from './command.js';
-import { listCommand, namedCommand, truncationNote } from './recipes.js';
+import { listCommand, namedCommand, releasedView, truncationNote } from './recipes.js';
 
 export const list: Command = listCommand(partitionSets, [
   { title: 'PARTITIONS', of: ({ count }) => count },
@@ -29,11 +24,14 @@ const workerColumns: readonly Column<PartitionWorker>[] = [
 ];
 
 export const show: Command = namedCommand(partitionSets, (set) => {
-  const { name, count, workers, unowned, orphaned } = set;
+  const { name, count, workers, unowned, failing, orphaned } = set;
+  const suspects = workers.filter(({ isSuspect }) => isSuspect).map((worker) => worker.name ?? worker.lease);
   const facts = pairs([
     ['name', name],
     ['partitions', `${count}`],
     ['unowned', rangesText(unowned)],
+    ['failing', failing.length === 0 ? undefined : rangesText(failing)],
+    ['suspect', suspects.join(', ') || undefined],
     ['orphaned', orphaned.length === 0 ? undefined : rangesText(orphaned.map(indexOf))],
   ]);
   return {
@@ -46,11 +44,9 @@ export const show: Command = namedCommand(partitionSets, (set) => {
 
 export const release: Command = namedCommand(partitionSets, async ({ name }, scope, { args: [, text = ''] }) => {
   const index = wholeNumber('INDEX', text);
-  const token = await releasePartition(scope, name, index);
+  const token = await releaseOwner(scope, partitionsPrefix(name), `${index}`);
   if (token === undefined) throw new Failure('notFound', `partition ${index} of ${JSON.stringify(name)} has no owner`);
-  const warning =
-    'The former owner may keep running until it is notified. The cluster rejects writes fenced with its token.';
-  return doneView(`${oneLine(`Partition ${index} of ${name} was released.`)}\n${warning}`, { name, index, token });
+  return releasedView(`Partition ${index} of ${name}`, { name, index, token });
 });
 
 function indexOf({ index }: OwnedPartition): number {

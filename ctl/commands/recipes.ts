@@ -1,8 +1,8 @@
-/** The parts that the `services`, `partitions`, `queues` and `feeds` commands share. */
+/** The parts that the `services`, `partitions`, `work-sets`, `queues` and `feeds` commands share. */
 import { listRecipe, type Recipe, type Scope, withRecipe } from '../inspect/recipes.js';
 import type { Column } from '../output/grid.js';
-import { pluralize } from '../output/text.js';
-import { listView, type View } from '../output/view.js';
+import { oneLine, pluralize } from '../output/text.js';
+import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
 /** Creates the `list` command of a recipe. `columns` follow the column with the name. */
@@ -32,6 +32,13 @@ export function namedCommand<Info>(
 ): Command {
   return async (call) =>
     withRecipe(await call.cluster(), recipe, call.args[0] ?? '', (info, scope) => use(info, scope, call));
+}
+
+/** Confirms the release of a partition or item, which `subject` names. */
+export function releasedView(subject: string, json: object): View {
+  const warning =
+    'The former owner may keep running until it is notified. The cluster rejects writes fenced with its token.';
+  return doneView(`${oneLine(subject)} was released.\n${warning}`, json);
 }
 
 export function truncationNote({ isTruncated }: { readonly isTruncated: boolean }): string | undefined {

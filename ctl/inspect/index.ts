@@ -61,3 +61,4 @@ export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
 export { displayedState, listSchedules, openSchedule, readCurrentRun } from './schedules.js';
 export { type ServiceInfo, services } from './services.js';
 export { failuresText, readFailingElections } from './stuck.js';
+export { type ItemInfo, ITEM_STATES, shownKey, workSetDetails, workSets } from './work-sets.js';

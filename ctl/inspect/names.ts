@@ -2,6 +2,8 @@
 import type { Cluster } from './cluster.js';
 import { listDir } from './key-tree.js';
 import { ageText, listQueues, lockKinds, type Queue, describeClient } from './grants.js';
+import { listRecipe, readUnder, withRecipe } from './recipes.js';
+import { workSets } from './work-sets.js';
 
 /** A word that shell completion offers, with its description. */
 export interface Candidate {
@@ -12,8 +14,13 @@ export interface Candidate {
 const TIMEOUT_MS = 300;
 const KEYS_MAX = 1_000;
 
-/** Returns shell completions for the argument placeholder `what`, such as LOCK. `typed` is the partial word. */
-export async function fetchCompletions(cluster: Cluster, what: string, typed: string): Promise<readonly Candidate[]> {
+/** Returns shell completions for the placeholder `what`, such as LOCK. `typed` is the partial word, which follows `args`. */
+export async function fetchCompletions(
+  cluster: Cluster,
+  what: string,
+  typed: string,
+  args: readonly string[],
+): Promise<readonly Candidate[]> {
   const { admin } = cluster;
   switch (what) {
     case 'LOCK':
@@ -40,6 +47,13 @@ export async function fetchCompletions(cluster: Cluster, what: string, typed: st
         meaning: keys === undefined ? '' : `${keys} keys`,
       }));
     }
+    case 'WORK_SET':
+      return (await listRecipe(cluster, workSets)).rows.map(({ name, prefix }) => ({ word: name, meaning: prefix }));
+    case 'ITEM':
+      return withRecipe(cluster, workSets, args[0] ?? '', async ({ prefix }, scope) => {
+        const { entries } = await readUnder(scope, prefix + typed, { keysOnly: true, limit: KEYS_MAX });
+        return entries.map(({ key }) => ({ word: typed + key.toString(), meaning: '' }));
+      });
     default:
       return [];
   }

@@ -1,7 +1,7 @@
 /** Finds the client namespaces that use a recipe: in a member's index, or else with a bounded scan of the keys. */
 import type { Admin } from '@quorate/client';
 import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { type KeyLayout, layoutPattern } from '#common/recipes/layouts.js';
+import { type KeyLayout, layoutPattern, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
 import { ignoreUnimplemented } from '../core/failure.js';
 import { tryDecodeUtf8 } from '../output/text.js';
 import { readRange } from './keys.js';
@@ -36,7 +36,8 @@ export function hasNames(scan: Namespaces | undefined): scan is Required<Namespa
 export async function scanNamespaces(admin: Admin, layout: KeyLayout): Promise<Namespaces> {
   const { directory } = layout;
   const answer = await admin.rpc.read(KeyspaceDefinition, 'recipes', { directory }).catch(ignoreUnimplemented);
-  if (answer === undefined) return scanKeys(admin, layout);
+  const isIndexed = directory !== WORK_SET_LAYOUT.directory || answer?.response.hasWorkSets === true;
+  if (answer === undefined || !isIndexed) return scanKeys(admin, layout);
   const names = new Map<string, string[]>();
   for (const object of answer.response.objects) {
     const [namespace, name] = [tryDecodeUtf8(object.namespace), tryDecodeUtf8(object.name)];

@@ -1,8 +1,9 @@
-/** Reads and releases partitions, which are stored as `partitions/NAME/workers/LEASE` and `partitions/NAME/owners/INDEX`. */
+/** Reads partitions, which are stored as `partitions/NAME/workers/LEASE` and `partitions/NAME/owners/INDEX`. */
 import { PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
-import { ownerKey, parseOwnerKey, partitionsPrefix } from '#common/recipes/partitions.js';
-import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
-import { readUnder, type Recipe, type Scope } from './recipes.js';
+import { parseOwnerKey, partitionsPrefix } from '#common/recipes/partitions.js';
+import { OWNERS } from '#common/recipes/sets.js';
+import type { Recipe } from './recipes.js';
+import { readSetKeys, type SetWorker } from './sets.js';
 
 export interface OwnedPartition {
   readonly index: number;
@@ -13,6 +14,7 @@ export interface PartitionWorker {
   /** The name of the worker's client. */
   readonly name: string | undefined;
   readonly lease: string;
+  readonly isSuspect: boolean;
   readonly partitions: readonly OwnedPartition[];
 }
 
@@ -23,6 +25,8 @@ export interface PartitionSetInfo {
   /** The workers, oldest first. */
   readonly workers: readonly PartitionWorker[];
   readonly unowned: readonly number[];
+  /** Partitions that have stalled, and have not recovered yet. */
+  readonly failing: readonly number[];
   /** Partitions whose owner key belongs to no worker. No worker claims them until they are released. */
   readonly orphaned: readonly OwnedPartition[];
   /** True if the set has more keys than were read. */
@@ -34,45 +38,36 @@ export const partitionSets: Recipe<PartitionSetInfo> = {
   missingNote: ', or it has no workers left',
   ...PARTITIONS_LAYOUT,
   async read(scope, name) {
-    const { entries, more } = await readUnder(scope, partitionsPrefix(name));
-    const owners = entries
-      .flatMap(({ key, modRevision: token, lease }) => {
-        const index = parseOwnerKey(key.toString());
-        return index === undefined ? [] : [{ index, token, lease }];
+    const { workers, owners: ownersById, failures, isTruncated } = await readSetKeys(scope, partitionsPrefix(name));
+    const owners = [...ownersById]
+      .flatMap(([id, owner]) => {
+        const index = parseOwnerKey(OWNERS + id);
+        return index === undefined ? [] : [{ index, ...owner }];
       })
       .toSorted((a, b) => a.index - b.index);
-    const records = entries
-      .toSorted((a, b) => a.createRevision - b.createRevision)
-      .flatMap(({ key, value, lease }) => {
-        const record = key.toString().startsWith(WORKERS) ? decodeWorker(value.toString()) : undefined;
-        return lease === undefined || record === undefined ? [] : [{ ...record, lease }];
-      });
-    if (records.length + owners.length === 0) return undefined;
-    const ownedBy = (isOwner: (lease: string | undefined) => boolean): readonly OwnedPartition[] =>
-      owners.filter(({ lease }) => isOwner(lease)).map(({ index, token }) => ({ index, token }));
-    const count = records[0]?.count ?? 0;
+    if (workers.length + owners.length === 0) return undefined;
+    const ownedBy = (wanted: SetWorker | undefined): readonly OwnedPartition[] =>
+      owners.filter(({ worker }) => worker === wanted).map(({ index, token }) => ({ index, token }));
+    const count = workers[0]?.count ?? 0;
+    const indexes = Array.from({ length: count }, (_, index) => index);
+    const hung = new Set(workers.flatMap((worker) => worker.hung ?? []));
     const taken = new Set(owners.map(({ index }) => index));
     return {
       name,
       count,
-      workers: records.map(({ name: client, lease }) => ({
-        name: client,
-        lease,
-        partitions: ownedBy((owner) => owner === lease),
+      workers: workers.map((worker) => ({
+        name: worker.name,
+        lease: worker.lease,
+        isSuspect: worker.isSuspect,
+        partitions: ownedBy(worker),
       })),
-      unowned: Array.from({ length: count }, (_, index) => index).filter((index) => !taken.has(index)),
-      orphaned: ownedBy((owner) => records.every(({ lease }) => lease !== owner)),
-      isTruncated: more,
+      unowned: indexes.filter((index) => !taken.has(index)),
+      failing: indexes.filter((index) => failures.has(`${index}`) || hung.has(`${index}`)),
+      orphaned: ownedBy(undefined),
+      isTruncated,
     };
   },
 };
-
-/** Deletes the owner key of a partition. Returns the fencing token that this ends, or undefined if there was no owner. */
-export async function releasePartition(scope: Scope, name: string, index: number): Promise<number | undefined> {
-  const { kv } = await scope.client();
-  const { prev } = await kv.delete(ownerKey(name, index), { prevKv: true });
-  return prev?.[0]?.modRevision;
-}
 
 /** Formats ascending numbers as `0-3, 7`. */
 export function rangesText(indexes: readonly number[]): string {

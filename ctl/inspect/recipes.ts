@@ -1,4 +1,4 @@
-/** Finds services, partition sets, queues and feeds by name, in one client namespace or in all of them. */
+/** Finds services, partition sets, work sets, queues and feeds by name, in one client namespace or in all of them. */
 import type { Admin, Client } from '@quorate/client';
 import { isName } from '#common/recipes/fields.js';
 import type { KeyLayout } from '#common/recipes/layouts.js';

@@ -4,7 +4,7 @@ import { DiagnosisDefinition, type StuckRequest } from '@quorate/proto/quorate/v
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
 import { formatBytes, pluralize } from '../output/text.js';
 
-/** A problem of a lock, election, schedule, queue, feed or partition set. `StuckWork` in diagnosis.proto describes the fields. */
+/** A problem of a lock, election, schedule, queue, feed or set. `StuckWork` in diagnosis.proto describes the fields. */
 export interface StuckWork {
   readonly code: string;
   readonly namespace: string;
@@ -18,12 +18,14 @@ export interface StuckWork {
   readonly owner?: string | undefined;
   readonly remainingMs?: number | undefined;
   readonly items: readonly StuckItem[];
+  readonly itemPrefix: string | undefined;
   /** The namespace and the name as bytes. For a lock or election, it is the name under which the members store it. */
   readonly fullName: Buffer;
 }
 
-/** One of the partitions that a problem concerns. */
+/** One of the partitions or items that a problem concerns. */
 export interface StuckItem {
+  /** The number of a partition, or the ID of an item. */
   readonly name: string;
   readonly failures: number;
   readonly client: string;
@@ -52,6 +54,14 @@ export async function readFailingElections(admin: Admin, namespace = ''): Promis
   );
 }
 
+/** Returns the problems that a member remembers of the work set with this full name. Older members report none. */
+export async function readRememberedProblems(admin: Admin, workSet: string): Promise<readonly StuckWork[]> {
+  // `electionsOnly` keeps a member of 0.9.0 from running all its checks.
+  const request = { workSet: Buffer.from(workSet), electionsOnly: true };
+  const report = await read(admin, request, {}).catch(ignore('TOO_MANY_REQUESTS'));
+  return (report?.work ?? []).filter(({ code }) => code.startsWith('items-'));
+}
+
 /** Describes the failures of an election. */
 export function failuresText({ count, client, error }: StuckWork): string {
   return `${pluralize(count, 'recent term')} ended with an error, most recently${client && ` on ${client}`}: ${error}`;
@@ -68,6 +78,7 @@ async function read(admin: Admin, request: Partial<StuckRequest>, options: Optio
     subject: one.subject ?? '',
     token: Number(one.token ?? 0),
     items: one.items.map((item) => ({ ...item, name: formatBytes(item.name) })),
+    itemPrefix: one.itemPrefix && formatBytes(one.itemPrefix),
     fullName: Buffer.concat([one.namespace, one.name]),
   }));
   const gap = 'a member checks 5,000 objects of each kind, and lists 50 problems of each kind';

@@ -22,7 +22,7 @@ export const groups: readonly Group[] = [
   { title: 'Locks, elections, leases', commands: namespaced(lockCommands) },
   { title: 'Keys', commands: namespaced(keyCommands) },
   { title: 'Schedules', commands: namespaced(scheduleCommands) },
-  { title: 'Services, partitions, queues, feeds', commands: namespaced(workCommands) },
+  { title: 'Services, partitions, work sets, queues, feeds', commands: namespaced(workCommands) },
   { title: 'Members', commands: memberCommands },
   { title: 'Backups', commands: backupCommands },
   { title: 'Users and roles', commands: accessCommands },

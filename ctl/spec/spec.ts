@@ -20,6 +20,8 @@ export interface CommandSpec {
    * The words after `--` are the command line of another program.
    */
   readonly args: string;
+  /** Replaces the placeholders of `args` for shell completion. */
+  readonly completes?: string;
   readonly summary: string;
   /** Further help text, in lines of at most 100 characters. */
   readonly details?: string;

@@ -1,4 +1,4 @@
-/** The specs of the `services`, `partitions`, `queues` and `feeds` commands. */
+/** The specs of the `services`, `partitions`, `work-sets`, `queues` and `feeds` commands. */
 import type { CommandSpec, OptionSpec } from './spec.js';
 
 const allOption: OptionSpec = { name: 'all', summary: 'select all dead letters instead of one ID' };
@@ -45,7 +45,8 @@ deletes its DNS record. It stays draining until its program registers it again, 
     args: 'NAME',
     summary: 'show the partitions of each worker, and the unowned ones',
     details: `The JSON output has the fencing token of each partition. A partition is orphaned if its owner key
-belongs to no worker. No worker claims it until \`partitions release\` deletes that key.`,
+belongs to no worker. No worker claims it until \`partitions release\` deletes that key. A partition
+is failing from a stall until it has recovered. A worker is suspect if the others avoid it.`,
     isRepeatable: true,
     load: async () => (await import('../commands/partitions.js')).show,
   },
@@ -57,6 +58,38 @@ belongs to no worker. No worker claims it until \`partitions release\` deletes t
 until it is notified. A worker that is below its share then claims the partition with a new token.
 That is usually the former owner.`,
     load: async () => (await import('../commands/partitions.js')).release,
+  },
+  {
+    name: 'work-sets list',
+    aliases: ['work-sets ls'],
+    args: '',
+    summary: 'list work sets with the number of items and workers',
+    details: 'FAILING includes the items with an invalid value. A set without workers has no keys, and is not listed.',
+    isRepeatable: true,
+    load: async () => (await import('../commands/work-sets.js')).list,
+  },
+  {
+    name: 'work-sets show',
+    args: 'NAME [KEY]',
+    completes: 'WORK_SET ITEM',
+    summary: 'show the workers, and the state, owner and error of each item or of one',
+    details: `The state is running, failing, invalid (the owner's schema rejects the value) or unowned. Items with
+a problem come first. A worker is suspect if most of its items have failed while another is healthy.
+KEY is relative to the prefix of the items. A key that is long or not UTF-8 is shown as its ID, which
+ends in a digest. An ID works as KEY too. The JSON output has whole keys and the fencing tokens.
+The command reads up to 200,000 items.`,
+    isRepeatable: true,
+    load: async () => (await import('../commands/work-sets.js')).show,
+  },
+  {
+    name: 'work-sets release',
+    args: 'NAME KEY',
+    completes: 'WORK_SET ITEM',
+    summary: 'forcibly release an item',
+    details: `The cluster immediately rejects writes fenced with the owner's token, but the owner may keep running
+until it is notified. The item then starts again with a new token, usually on the same worker.
+To stop an item for good, delete its key.`,
+    load: async () => (await import('../commands/work-sets.js')).release,
   },
   {
     name: 'queues list',

@@ -346,7 +346,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       const [outsider, admin] = [await logIn('outsider'), await logIn('root')];
       for (const address of allScreens(demo)) {
         const { status, text } = await view(address, outsider);
-        const lists = ['schedules', 'services', 'partitions', 'queues', 'feeds'];
+        const lists = ['schedules', 'services', 'partitions', 'work-sets', 'queues', 'feeds'];
         const isOpen = ['overview', 'members', 'locks', 'leases', 'events', 'client', ...lists].includes(address[0]);
         expect(status, address[0]).toBe(isOpen ? 200 : 403);
         // An error repeats the name that was requested.

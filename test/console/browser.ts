@@ -11,6 +11,7 @@ export const LISTS = [
   'schedules',
   'services',
   'partitions',
+  'work-sets',
   'queues',
   'feeds',
   'leases',

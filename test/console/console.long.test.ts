@@ -127,6 +127,8 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     schedules: /invoices\s+0 3 \* \* \*[^]*succeeded/,
     services: /api\s+2\s+0\s+0/,
     partitions: /orders\s+16\s+2/,
+    'work-sets': /connectors\s+tenants\/\s+3\s+2/,
+    'work-set': /10\.0\.0\.8:8080[^]*globex\s+running\s+api-[12]/,
     queues: /mail\s+3\s+0\s+1\s+1\s+1/,
     feeds: /search\s+products\/\s+\w+/,
     leases: /Leases by ID[^]*[\da-f]{16}/,

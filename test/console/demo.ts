@@ -1,7 +1,7 @@
 /** Fills a cluster with the state of a small application, so that every screen of the web console has content. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
-import { type Client, connect } from '../../client/index.js';
+import { type Client, connect, workSet } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { until } from '../harness/cluster.js';
 
@@ -55,7 +55,11 @@ export async function startDemo(endpoints: readonly string[], suffix = '') {
       .registry(plain('api'))
       .register({ address: named(`10.0.0.${7 + place}:8080`), metadata: { zone: named('a') }, ttl });
     background(client.partitions(plain('orders'), { count: 16 }).run(untilAborted, { ttl }));
+    const connectors = workSet(client, plain('connectors'), { prefix: `${plain('tenants')}/`, value: z.string() });
+    background(connectors.run(untilAborted, { ttl, address: named(`10.0.0.${7 + place}:8080`) }));
   }
+  for (const tenant of ['acme', 'globex', 'initech'])
+    await first.kv.put(`${plain('tenants')}/${named(tenant)}`, '"on"');
   const mail = worker.queue(plain('mail'), { value: z.string() });
   await mail.add('fails', { id: plain('receipt-17') });
   for (let count = 0; count < 4; count += 1) await mail.add('takes long');
@@ -74,6 +78,7 @@ export async function startDemo(endpoints: readonly string[], suffix = '') {
     schedule: { name: plain('invoices') },
     service: { name: plain('api') },
     'partition-set': { name: plain('orders') },
+    'work-set': { name: plain('connectors') },
     queue: { name: plain('mail') },
     lease: { lease: lease.id as string },
     client: { name: named('api-2') },

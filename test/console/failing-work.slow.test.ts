@@ -130,6 +130,7 @@ describe.runIf(requirePeer('quorate'))('a stalled partition', () => {
     await clock.advance(6_000);
     expect(await findings()).toMatchObject([{ what: expect.stringMatching(/Stalled partitions: 37$/) }]);
     expect((await ctl('events')).output).toContain('"shop/partitions/tenants", partition 37');
+    expect((await ctl('partitions', 'show', 'shop/partitions/tenants')).output).toMatch(/\nfailing: +37\n/);
     expect(JSON.stringify(await screen('events'))).toContain(
       '{"screen":"partition-set","name":"shop/partitions/tenants"}',
     );

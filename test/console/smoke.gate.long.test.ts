@@ -1,6 +1,8 @@
 /** The gate's test of the built web console in Chromium. console.long.test.ts covers every screen and action. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../client/index.js';
+import { z } from 'zod';
+import { connect, workSet } from '../../client/index.js';
+import { silentLogger } from '../../client/lib/logger.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { launch, LISTS, open } from './browser.js';
 
@@ -58,5 +60,38 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await dialog.getByRole('button', { name: 'Force release' }).click();
     await page.getByRole('cell', { name: 'forced' }).waitFor();
     await expect.poll(() => lock.state).toBe('lost');
+  });
+
+  it('pages, searches and filters the items of a work set', async () => {
+    const [endpoint = ''] = cluster().endpoints;
+    const client = await connect(endpoint, { name: 'hub-1', namespace: 'shop/', logger: silentLogger });
+    onTestFinished(() => client.close());
+    const keys = Array.from({ length: 120 }, (_, place) => `t${100 + place}`);
+    await Promise.all(keys.map((key) => client.kv.put(`tenants/${key}`, '1')));
+    const connectors = workSet(client, 'connectors', { prefix: 'tenants/', value: z.number() });
+    void connectors.run(({ key }) => key === 't217' && Promise.reject(new Error('no route')), { ttl: 120_000 });
+    const states = async () => (await connectors.list()).map(({ state }) => state);
+    await expect.poll(states).toEqual(keys.map((key) => (key === 't217' ? 'failing' : 'running')));
+    const browser = await launch();
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    const rows = () =>
+      page
+        .getByRole('row')
+        .filter({ hasText: /^t\d{3}/ })
+        .allInnerTexts();
+
+    await open(page, endpoint, 'work-sets');
+    await page.getByRole('link', { name: 'shop/work-sets/connectors' }).click();
+    await expect.poll(rows).toHaveLength(50);
+    expect((await rows())[0]).toMatch(/t217\s+failing\s+hub-1\s+\d+\s+no route/);
+    await page.getByRole('link', { name: 'Next page' }).click();
+    await expect.poll(async () => (await rows())[0]).toMatch(/t149\s+running\s+hub-1/);
+    await page.getByLabel('Search').fill('T21');
+    await page.keyboard.press('Enter');
+    await expect.poll(rows).toHaveLength(10);
+    await page.getByLabel('State').selectOption('running');
+    await expect.poll(rows).toHaveLength(9);
   });
 });

@@ -62,6 +62,24 @@ export async function storePartitions(client: Client): Promise<void> {
   await client.kv.put('partitions/mail/owners/7', '');
 }
 
+export async function storeWorkSet(client: Client): Promise<void> {
+  const own = 'work-sets/connectors';
+  const failure = { failures: 4, error: 'no route', client: 'alpha', tried: [], backoffMs: 0, longestMs: 0 };
+  const workers = [
+    { ids: ['acme', 'eu%2Fglobex', 'hooli', 'old1', 'old2', 'old3'], name: 'alpha', address: 'http://10.0.0.7' },
+    { ids: ['initech'], name: 'beta', stalled: true },
+  ];
+  for (const { ids, ...record } of workers) {
+    const lease = await client.lease.grant(unrenewed);
+    await client.kv.put(`${own}/workers/${lease.id}`, JSON.stringify({ ...record, prefix: 'tenants/' }), { lease });
+    for (const id of ids) await client.kv.put(`${own}/owners/${id}`, '', { lease });
+    for (const id of ids) await client.kv.put(`tenants/${decodeURIComponent(id)}`, '{}');
+  }
+  await client.kv.put('tenants/umbrella', '{}');
+  await client.kv.put(`${own}/failures/hooli`, JSON.stringify({ ...failure, kind: 'error' }));
+  await client.kv.put(`${own}/failures/initech`, JSON.stringify({ ...failure, kind: 'invalid', error: 'no url' }));
+}
+
 export async function storeQueues(client: Client): Promise<void> {
   const job = (id: string, error?: string): string =>
     `${JSON.stringify({ id, failures: 2, losses: 0, error })}\n{"to":"${id}"}`;

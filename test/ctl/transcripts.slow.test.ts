@@ -20,6 +20,7 @@ import {
   storeQueues,
   storeSchedules,
   storeServices,
+  storeWorkSet,
   unrenewed,
 } from './transcript-fixtures.js';
 import { Transcript, typed } from './transcript.js';
@@ -418,6 +419,20 @@ it('quoratectl feeds commands match their output snapshot', async () => {
   await text.all('feeds reset old{}');
   await text.all('feeds reset old1');
   await text.matches('feeds');
+});
+
+it('quoratectl work-sets commands match their output snapshot', async () => {
+  await storeWorkSet(client);
+  const text = transcript();
+  await text.all('work-sets list');
+  await text.all('work-sets show connectors');
+  await text.all('work-sets show connectors hooli');
+  await text.one('work-sets show connectors eu/globex');
+  await text.all('work-sets release connectors old{}');
+  await text.one('work-sets release connectors umbrella');
+  await text.one('work-sets release connectors nobody');
+  await text.one('work-sets show nothing');
+  await text.matches('work-sets');
 });
 
 it('every quoratectl command has an output snapshot or its own test suite', () => {

@@ -3,12 +3,20 @@ export type Level = 'critical' | 'warning' | 'hint';
 
 /** The object that a finding is about. The console links to it. */
 export interface Subject {
-  readonly kind: 'member' | 'lock' | 'schedule' | 'queue' | 'feed' | 'partition-set' | 'store';
+  readonly kind: 'member' | 'lock' | 'schedule' | 'queue' | 'feed' | 'partition-set' | 'work-set' | 'store';
   /**
    * The full name, with the namespace, as the object's screen and `show` command take it. Empty for the store. In the
    * name of a lock, `%` and bytes that are not UTF-8 are percent-encoded.
    */
   readonly name: string;
+}
+
+export interface FindingItem {
+  /** The number of a partition, or the key of an item. For a key that is long or not UTF-8, it is the item's ID. */
+  readonly name: string;
+  readonly failures: number;
+  readonly client: string;
+  readonly error: string;
 }
 
 export interface Finding {
@@ -20,6 +28,8 @@ export interface Finding {
   /** A short form of `what`, of about 60 characters at most and without backticks, for use as a title. */
   readonly headline: string;
   readonly subjects?: readonly Subject[];
+  /** All partitions or items that the member has named. `what` may name fewer. */
+  readonly items?: readonly FindingItem[];
   readonly effect: string;
   readonly advice: string;
   /** Marks a warning about a risk in a cluster that works. It changes neither the conclusion nor the exit code. */

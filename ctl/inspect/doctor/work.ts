@@ -4,12 +4,20 @@ import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { formatDuration } from '../../core/duration.js';
 import { encodeName, pluralize } from '../../output/text.js';
 import { emptyQueue } from '../grants.js';
-import { failuresText, type StuckItem, type StuckWork } from '../stuck.js';
+import { failuresText, type StuckWork } from '../stuck.js';
+import { shownKey } from '../work-sets.js';
 import type { ClusterView } from './cluster-view.js';
 import { type Finding, shortName, type Subject } from './finding.js';
+import { errorsText, listOf, quoted } from './item-lists.js';
 
-const DIRECTORIES = { schedule: 'cron/', queue: 'queue/', feed: 'feed/', 'partition-set': 'partitions/' } as const;
-const SUBJECTS = ['lock', 'schedule', 'queue', 'feed', 'partition-set'] as const;
+const DIRECTORIES = {
+  schedule: 'cron/',
+  queue: 'queue/',
+  feed: 'feed/',
+  'partition-set': 'partitions/',
+  'work-set': 'work-sets/',
+} as const;
+const SUBJECTS = ['lock', 'schedule', 'queue', 'feed', 'partition-set', 'work-set'] as const;
 
 /** A problem, with its object's name in full, shortened and quoted for a shell, and with its age as text. */
 type Facts = StuckWork & Readonly<Record<'short' | 'word' | 'age', string>>;
@@ -98,6 +106,35 @@ const KINDS: Readonly<Record<string, Kind>> = {
       advice: `check the log of that client. If only one worker fails, stop it, and its partitions move. \`quoratectl partitions show ${word}\` lists the owners. If the set is no longer used, this finding ends after a day`,
     }),
   },
+  'items-unowned': {
+    subject: 'work-set',
+    describe: ({ name, short, word, count, client, error, age, items }) => ({
+      headline: `${short} has ${pluralize(count, 'item')} without a worker`,
+      what: `no worker has owned ${pluralize(count, 'item')} of ${name} for ${age}${client && `: the lease of its last worker, on ${client}, expired`}${error && `, because ${error}`}${listOf('. Unowned items: ', items.map(quoted), count)}`,
+      effect: 'the work of these items is not being done',
+      advice: client
+        ? 'start a worker. If the set is no longer used, delete its items, or this finding ends after a day'
+        : `${error ? 'raise maxKeys or maxBytes, or delete items' : 'check the logs of the workers'}. \`quoratectl work-sets show ${word}\` lists the workers and the items`,
+    }),
+  },
+  'items-failing': {
+    subject: 'work-set',
+    describe: ({ name, short, word, count, age, items }) => ({
+      headline: `${short} has ${pluralize(count, 'failing item')}`,
+      what: `${pluralize(count, 'item')} of ${name} ${count === 1 ? 'has' : 'have'} been failing for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted), count)}`,
+      effect: 'the work of these items is not being done',
+      advice: `\`quoratectl work-sets show ${word}\` lists each item with its owner and error. Fix the cause or the item's value, or delete the key of an item that is no longer needed`,
+    }),
+  },
+  'worker-suspect': {
+    subject: 'work-set',
+    describe: ({ name, short, word, client, age }) => ({
+      headline: `a worker of ${short} loses its items`,
+      what: `the items of ${name} fail on the worker ${client}, and work on the others. Its trials have failed for ${age}`,
+      effect: 'the other workers do its share, and each trial interrupts one item',
+      advice: `check the log of that client, and repair or restart it. \`quoratectl work-sets show ${word}\` lists the workers`,
+    }),
+  },
   'election-failing': {
     subject: 'lock',
     describe: (facts) => ({
@@ -124,25 +161,15 @@ const KINDS: Readonly<Record<string, Kind>> = {
     },
   },
   'work-stalled': {
-    describe: ({ name, short, count, client, age, items }) => ({
+    describe: ({ name, short, count, client, age, items, subject }) => ({
       headline: `a callback of ${short} has stalled`,
-      what: `${pluralize(count, 'callback')} of ${name} stalled in the last ${age}, most recently${client && ` on ${client}`}${listOf('. Stalled partitions: ', items)}`,
+      what: `${pluralize(count, 'callback')} of ${name} stalled in the last ${age}, most recently${client && ` on ${client}`}${subject === 'work-set' ? listOf('. Stalled items: ', items.map(quoted)) : listOf('. Stalled partitions: ', items)}`,
       effect: 'the client has aborted the callback, which may still be running',
       advice:
         'find out what the callback waited for, and restart that process if it still hangs. If the callback is only slow, raise progressTimeout or jobTimeout. This finding ends ten minutes after the last stall',
     }),
   },
 };
-
-/** The most items that the text of a finding names. */
-const NAMED_MAX = 20;
-
-/** Returns `title` and the names of the first items of `count`. Members up to 0.9.0 name none. */
-function listOf(title: string, items: readonly StuckItem[], count = items.length): string {
-  if (items.length === 0) return '';
-  const names = items.slice(0, NAMED_MAX).map(({ name }) => name);
-  return title + names.join(', ') + (count > names.length ? ` and ${count - names.length} more` : '');
-}
 
 export function workFindings({ stuck }: ClusterView): readonly Finding[] {
   if (stuck === undefined) return [];
@@ -157,8 +184,12 @@ function findingOf(work: StuckWork): readonly Finding[] {
   if (kind === undefined || subjectKind === undefined) return [];
   const name = nameOf(subjectKind, work);
   const subject: Subject = { kind: subjectKind, name: subjectKind === 'lock' ? encodeName(work.fullName) : name };
-  const facts = { ...work, name, short: shortName(name), word: shellWord(name), age: formatDuration(ageMs) };
-  return [{ level: 'warning', code, ...kind.describe(facts), subjects: [subject] }];
+  const items =
+    subjectKind === 'work-set'
+      ? work.items.map((item) => ({ ...item, name: shownKey({ id: item.name }) }))
+      : work.items;
+  const facts = { ...work, items, name, short: shortName(name), word: shellWord(name), age: formatDuration(ageMs) };
+  return [{ level: 'warning', code, ...kind.describe(facts), subjects: [subject], ...(items.length > 0 && { items }) }];
 }
 
 /** Returns the name that the commands of quoratectl take. */
