@@ -196,6 +196,7 @@ export class MemberHost implements TestMember {
       machine: await rebuildState(store),
       rebuild: () => rebuildState(store),
     });
+    node.onEvents((events) => timeline.keysChanged(events));
     node.onLeadershipChange(({ leader, term }) => {
       if (leader === this.id) timeline.leaderElected(this.name, term);
     });

@@ -1,9 +1,11 @@
-/** The timeline of a test cluster: its faults, Raft leaders, locks and jobs, as lines of text. */
+/** The timeline of a test cluster: its faults, Raft leaders, locks, jobs and items, as lines of text. */
 import { type ByteString, bytesFrom } from '../server/lib/bytes.js';
 import type { Command } from '../server/state/model/command.js';
 import type { GrantEntry } from '../server/state/model/grant-entry.js';
+import type { Event } from '../server/state/model/result.js';
 import type { StateMachine } from '../server/state/state-machine.js';
 import { findCycle } from './deadlock.js';
+import { ItemOwners } from './item-owners.js';
 import type { VirtualTime } from './virtual/time.js';
 
 const ENTRIES_MAX = 10_000;
@@ -39,6 +41,7 @@ export class Timeline {
   readonly #entries: Entry[] = [];
   readonly #holders = new Map<ByteString, readonly GrantEntry[]>();
   readonly #waiters = new Map<ByteString, readonly GrantEntry[]>();
+  readonly #itemOwners = new ItemOwners();
   #lastDeadlock = '';
   /** The locks that are in a lock-delay. */
   readonly #delayed = new Set<ByteString>();
@@ -114,6 +117,10 @@ export class Timeline {
         this.#noteDeadlock(metadata, name);
       }
     }
+  }
+
+  keysChanged(events: readonly Event[]): void {
+    for (const { text, isRoutine } of this.#itemOwners.changes(events)) this.add(text, isRoutine);
   }
 
   /** Reports a cycle of waits between clients. It is only a possible deadlock, because a client may work on in other tasks. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { Client } from '../../client/index.js';
+import { type Client, workSet } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { explore } from '../../testing/index.js';
 import { aborted, never, startCluster } from '../client/fixture.js';
@@ -112,6 +112,52 @@ describe('the timeline', () => {
       );
     await cluster.advance(1_000);
     expect(cluster.timeline.at(-1)).toMatch(/ s {2}\w waits for election/);
+  });
+
+  it('shows the handovers of items once, although three members apply them', async () => {
+    const cluster = await startCluster({ ...OPTIONS, members: 3 });
+    const spawn = (name: string) =>
+      cluster.spawn(name, (client) =>
+        workSet(client, 'hub', { prefix: 't/', value: z.number() }).run(({ signal }) => aborted(signal)),
+      );
+    const admin = await cluster.connect('admin');
+    for (const key of ['eu/acme', 'v', 'w', 'x', 'y']) await admin.kv.put(`t/${key}`, '1');
+    spawn('a');
+    await cluster.advance(1_000);
+    spawn('b');
+    await cluster.advance(1_000);
+    cluster.isolate('b');
+    await cluster.advance(15_000);
+    const lines = cluster.timeline.filter((line) => line.includes('work-sets/hub'));
+    expect(lines.map((line) => line.replace(/^.*? s {2}| with token \d+$/g, ''))).toEqual([
+      'a claims items "eu/acme", "v", "w" and 2 more of work-sets/hub',
+      'a releases items "x", "y" of work-sets/hub',
+      'b takes over items "x", "y" of work-sets/hub from a',
+      'b loses items "x", "y" of work-sets/hub',
+      'a takes over items "x", "y" of work-sets/hub from b',
+    ]);
+  });
+
+  it('of a failed seed shows how an item got two callbacks at once', async () => {
+    const { message } = await failureOf({ ...OPTIONS, seeds: 50, faults: ['pauseClient'] }, async (cluster) => {
+      let newest = 0;
+      let hasOverlap = false;
+      const body = async ({ token, signal }: { token: number; signal: AbortSignal }): Promise<void> => {
+        newest = Math.max(newest, token);
+        while (!signal.aborted) {
+          await sleep(500);
+          hasOverlap ||= token < newest;
+        }
+      };
+      await (await cluster.connect('admin')).kv.put('t/acme', '1');
+      for (const name of ['a', 'b'])
+        cluster.spawn(name, (client) => workSet(client, 'hub', { prefix: 't/', value: z.number() }).run(body));
+      await cluster.advance(40_000);
+      assert(!hasOverlap, 'a former owner has written');
+    });
+    expect(message).toMatch(
+      /(\w) loses item "acme" of work-sets\/hub[^]*takes over item "acme" of work-sets\/hub from \1/,
+    );
   });
 
   it('shows the start and the end of a job', async () => {
