@@ -65,7 +65,11 @@ async function contractFamily(): Promise<Family<Plan>> {
 async function findingsFamily(): Promise<Family<FindingsPlan>> {
   if (flags.baseline !== undefined) throw new Error('--findings has no --baseline: use --checkout');
   const product = await loadCheckedProduct(checkout);
-  return { draw: drawFindingsPlan, run: (plan) => runFindingsPlan(product, plan), shrink: shrinkFindingsPlan };
+  const adapt = (plan: FindingsPlan): FindingsPlan => ({
+    ...plan,
+    services: plan.services.filter(({ recipe }) => recipe !== 'workSet' || product.workSet !== undefined),
+  });
+  return { draw: drawFindingsPlan, adapt, run: (plan) => runFindingsPlan(product, plan), shrink: shrinkFindingsPlan };
 }
 
 async function search<Shape extends Plan | FindingsPlan>(family: Family<Shape>): Promise<void> {

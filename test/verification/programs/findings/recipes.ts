@@ -1,11 +1,12 @@
 /** The recipes of the programs. A new entry joins all kinds of plan, and needs no other change. */
-import type { Client, FullTerm, Grant, Partition } from '../../../../client/index.js';
+import { z } from 'zod';
+import type { Client, FullTerm, Grant, Partition, WorkItem } from '../../../../client/index.js';
 import { INPUT_PREFIX, queueOf } from '../inputs.js';
 import type { Service } from './plan.js';
 import type { App, Run, ServiceRun, World } from './world.js';
 
 /** The argument of a callback that runs until it is stopped. */
-export type Handle = FullTerm | Grant | Partition;
+export type Handle = FullTerm | Grant | Partition | WorkItem<unknown>;
 
 interface Context {
   readonly world: World;
@@ -40,6 +41,9 @@ const WATCHED = { progressTimeout: [60_000], writes: [true] };
 /** Each run of a schedule outlasts several of its intervals. */
 const CRON = { rule: '*/20 * * * * *', runMs: 70_000 };
 const JOB_MS = 500;
+/** The lasting items of a work set. Another item is added or deleted with each input. */
+const ITEMS = ['acme', 'globex', 'hooli', 'initech'];
+const PASSING_ITEM = 'passing';
 
 const force = ({ operator, product }: World, name: string, { token }: Run): Promise<unknown> =>
   operator.admin.rpc.write(product.CoordinationDefinition, 'force', { name: Buffer.from(name), token: BigInt(token) });
@@ -64,6 +68,23 @@ export const RECIPES: Readonly<Record<string, Recipe>> = {
     release: ({ operator }, { name }, { item }) => operator.kv.delete(`partitions/${name}/owners/${item}`),
     unserved: 'partitions-unowned',
     failing: { code: 'partitions-failing', item: '1' },
+    keepsReturned: true,
+  },
+  workSet: {
+    options: { ...BOUND_LEASE, ...WATCHED, rebalanceDelay: [15_000, 90_000] },
+    serve: async ({ world, app, service: { name, options }, work }) => {
+      const { writes: _writes, rebalanceDelay = 0, ...own } = options;
+      const set = world.product.workSet?.(app.client, name, { prefix: `${name}/`, value: z.number(), rebalanceDelay });
+      await set?.run((item) => item.key === PASSING_ITEM || work(item, item.key), own);
+    },
+    produce: async ({ kv }, { name }, id) => {
+      if (id === '0') await Promise.all(ITEMS.map((key) => kv.put(`${name}/${key}`, '1')));
+      else if (Number(id) % 2 === 1) await kv.put(`${name}/${PASSING_ITEM}`, id);
+      else await kv.delete(`${name}/${PASSING_ITEM}`);
+    },
+    release: ({ operator }, { name }, { item }) => operator.kv.delete(`work-sets/${name}/owners/${item}`),
+    unserved: 'items-unowned',
+    failing: { code: 'items-failing', item: 'globex' },
     keepsReturned: true,
   },
   /** One process holds a mutex, and the others wait for it until they shut down. */
