@@ -1,7 +1,7 @@
 /** The table that classifies the error of a callback. The runner finds the causes, and the recipe acts. */
 
 /** `graceTerm` is the term of a `lead` call with `outageGrace`. */
-export type WorkKind = 'job' | 'batch' | 'partition' | 'cronRun' | 'once' | 'term' | 'graceTerm';
+export type WorkKind = 'job' | 'batch' | 'partition' | 'item' | 'cronRun' | 'once' | 'term' | 'graceTerm';
 
 /**
  * The possible causes of an error, other than a fault of the work:
@@ -31,6 +31,8 @@ const FATES: { readonly [Kind in WorkKind]: { readonly [Key in Cause]?: ErrorFat
   batch: { loss: 'interrupted', outage: 'excused', pause: 'excused', reportedLoss: 'excused', stealLoss: 'excused' },
   // A failed partition starts again too, with a warning.
   partition: { afterStop: 'interrupted' },
+  // An excused item starts again without a stored failure, which would count against its worker.
+  item: { afterStop: 'interrupted', pause: 'excused', reportedLoss: 'excused', stealLoss: 'excused' },
   // A scheduled time starts at most `1 + retries` runs.
   cronRun: {},
   // The caller receives every error.

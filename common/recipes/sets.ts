@@ -54,7 +54,7 @@ export interface ItemFailure {
   readonly tried: readonly string[];
   /** The delay before the next run, without its jitter. */
   readonly backoffMs: number;
-  /** The duration of the longest failed run. */
+  /** The longest time that the fault has taken to end a run. */
   readonly longestMs: number;
 }
 

@@ -4,6 +4,7 @@ import { BATCH_OPS } from '../runtime/worker.js';
 import { earlyLimits, isMissingWorkers } from './expected-workers.js';
 import type { FreeItems } from './free-items.js';
 import type { SetSpec } from './item-source.js';
+import { Pins } from './pins.js';
 import { Placement } from './placement.js';
 import type { SetBoard } from './set-board.js';
 import { type Seats, sharesOf, sliceOf } from './shares.js';
@@ -14,12 +15,10 @@ const OVERDUE_MS = { urgent: 2_000, afterDelay: 5_000 } as const;
 const CHECK_MS = 1_000;
 /** How long an item stays with a worker beyond its share: one that was overdue, and one that has failed only elsewhere. */
 const PIN_MS = { overdue: 30_000, failedElsewhere: 1_800_000 } as const;
-/** An item is pinned only while at most one item, or this share of all, is failing. More indicate a common cause. */
-const PINNED_SHARE = 0.1;
 
 export interface Decision {
   readonly claims: readonly string[];
-  /** The number of healthy items that the worker should keep. Pinned items do not count. */
+  /** The number of healthy items that the worker should keep, including the pinned ones. */
   readonly keep: number;
   /** The time until the next decision is due even without a change. */
   readonly waitMs: number;
@@ -30,15 +29,19 @@ export class Balancer {
   readonly #board: SetBoard;
   readonly #spec: SetSpec;
   readonly #canRun: (id: string) => boolean;
-  /** Whether the worker has ever had its share. Until then it ignores `rebalanceDelay`, to replace one that has left. */
+  /**
+   * Whether the worker has ever owned items and had none left to claim. Until then it ignores `rebalanceDelay`, to replace one
+   * that has left.
+   */
   #isSettled = false;
   #unbalancedAt: number | undefined;
   /** Identifies the workers and their trials. */
   #seating = '';
   /** The number of items that were failing at the last change of `#seating`, or fewer if some have recovered. */
   #knownFailing = 0;
-  /** The end of each pin. */
-  readonly #pins = new Map<string, number>();
+  readonly #pins = new Pins();
+  /** Identifies the blamed workers. */
+  #blamed = '';
 
   constructor(self: LeaseId, board: SetBoard, spec: SetSpec, canRun: (id: string) => boolean) {
     this.#self = self;
@@ -51,14 +54,13 @@ export class Balancer {
     return this.#pins.has(id);
   }
 
-  /** Call it for each item that the worker has got. An item that works only here must not return to where it has failed. */
-  claimed(id: string, now: number): void {
-    const { total, workers } = this.#board;
-    const { failure } = this.#board.entry(id);
-    if (failure === undefined || failure.tried.includes(this.#self)) return;
-    const areFewFailing = total.failing <= Math.max(1, PINNED_SHARE * total.healthy);
-    const isAnyBlamed = [...workers.values()].some(({ stalled }) => stalled === true);
-    if (areFewFailing && !isAnyBlamed) this.#pins.set(id, now + PIN_MS.failedElsewhere);
+  /** Follows a change of an item. One that has just come from a worker where it fails must not return there. */
+  follow(id: string, isClaimed: boolean, now: number): void {
+    const { owner, failure, isFailing, exists } = this.#board.entry(id);
+    if (owner?.lease !== this.#self) return this.#pins.delete(id);
+    const hasFailedOnlyElsewhere = failure !== undefined && !failure.tried.includes(this.#self);
+    if (isClaimed && hasFailedOnlyElsewhere && !this.#areManyFailing) this.#pins.add(id, now + PIN_MS.failedElsewhere);
+    this.#pins.setHealthy(id, exists && !isFailing);
   }
 
   decide(now: number): Decision {
@@ -66,7 +68,7 @@ export class Balancer {
     this.#followSeating();
     const isBlamed = board.workers.get(this.#self)?.stalled === true;
     if (isBlamed && !board.tracksFailures) return this.#yield(now);
-    const pinMs = this.#expirePins(now);
+    const pinMs = this.#pins.expire(now);
     const failing = this.#failingClaims();
     const planned = this.#followPlan(now);
     const claims = failing.length > 0 ? failing : planned.claims;
@@ -74,8 +76,14 @@ export class Balancer {
     if (claims.length > 0 || !isAnyFree || board.isSuspect(this.#self))
       return { claims, keep: planned.keep, waitMs: Math.min(planned.waitMs, pinMs) };
     const overdue = this.#overdueClaims(now);
-    for (const id of overdue) this.#pins.set(id, now + PIN_MS.overdue);
+    for (const id of overdue) this.#pins.add(id, now + PIN_MS.overdue);
     return { claims: overdue, keep: planned.keep, waitMs: Math.min(planned.waitMs, CHECK_MS) };
+  }
+
+  /** Whether the failures probably have a common cause. */
+  get #areManyFailing(): boolean {
+    const { failing, healthy } = this.#board.total;
+    return failing > healthy;
   }
 
   /**
@@ -86,31 +94,26 @@ export class Balancer {
     const { workers, total } = this.#board;
     const seating = [...workers].map(([id, { quota }]) => `${id} ${quota}`).join();
     const hasChanged = seating !== this.#seating;
-    const areManyFailing = total.failing > total.healthy;
-    if (hasChanged) this.#knownFailing = areManyFailing ? 0 : total.failing;
+    const blamed = [...workers].flatMap(([id, { stalled }]) => (stalled ? id : [])).join();
+    if (hasChanged) this.#knownFailing = this.#areManyFailing ? 0 : total.failing;
     else this.#knownFailing = Math.min(this.#knownFailing, total.failing);
-    if (hasChanged || [...workers.values()].some(({ stalled }) => stalled === true)) this.#pins.clear();
+    if (hasChanged || blamed !== this.#blamed) this.#pins.clear();
     this.#seating = seating;
+    this.#blamed = blamed;
   }
 
-  /** Returns the time until the next pin ends. */
-  #expirePins(now: number): number {
-    let waitMs = Infinity;
-    for (const [id, endsAt] of this.#pins) {
-      if (endsAt <= now || this.#board.entry(id).owner?.lease !== this.#self) this.#pins.delete(id);
-      else waitMs = Math.min(waitMs, endsAt - now);
-    }
-    return waitMs;
-  }
-
+  /** Places one batch of the free failing items for each worker, and returns those of this worker. */
   #failingClaims(): readonly string[] {
     const board = this.#board;
     if (board.freeFailing.size === 0) return [];
     const placement = new Placement(board);
     const claims: string[] = [];
+    let placed = 0;
     for (const id of board.freeFailing.sorted) {
-      if (placement.place(id, board.entry(id).failure) === this.#self && this.#canRun(id)) claims.push(id);
-      if (claims.length === BATCH_OPS) break;
+      const worker = placement.place(id, board.entry(id).failure);
+      if (worker !== undefined) placed += 1;
+      if (worker === this.#self && this.#canRun(id)) claims.push(id);
+      if (claims.length === BATCH_OPS || placed === BATCH_OPS * board.workers.size) break;
     }
     return claims;
   }
@@ -123,26 +126,24 @@ export class Balancer {
     const seats = this.#seats();
     const shareOf = sharesOf(seats, total.healthy);
     const claims = this.#claimsFrom(free, seats, shareOf);
-    const keep = this.#keptCount(seats);
+    const keep = this.#keptCount(seats) + this.#pins.healthyCount;
     const { healthy: owned } = board.loadOf(this.#self);
-    const pinned = [...this.#pins.keys()].filter((id) => !board.entry(id).isFailing).length;
-    if (claims.length === 0 && owned - pinned <= keep) {
-      this.#isSettled ||= owned >= shareOf(this.#self);
+    if (claims.length === 0 && owned <= keep) {
+      this.#isSettled ||= owned > 0 || shareOf(this.#self) === 0;
       this.#unbalancedAt = undefined;
     } else this.#unbalancedAt ??= now;
     const waitMs = (this.#unbalancedAt ?? Infinity) + rebalanceDelay - now;
-    const waiting = { keep: Infinity, waitMs };
     if (rebalanceDelay > 0) {
-      const limitOf = earlyLimits(workers, total.healthy);
+      const limitOf = earlyLimits(workers, total);
       // New items do not wait for a missing worker, and must not make a worker take the items that do.
       const early =
         fresh.size > 0 && isMissingWorkers(workers)
           ? this.#claimsFrom(fresh, seats, sharesOf(seats, total.healthy - free.size + fresh.size))
           : this.#claimsFrom(free, seats, (worker) => Math.min(shareOf(worker), limitOf(worker)));
-      if (early.length > 0) return { claims: early, ...waiting };
+      if (early.length > 0) return { claims: early, keep: Infinity, waitMs: Infinity };
     }
     const isDelayed = this.#isSettled && waitMs > 0 && !board.isSuspect(this.#self);
-    return isDelayed ? { claims: [], ...waiting } : { claims, keep, waitMs: Infinity };
+    return isDelayed ? { claims: [], keep: Infinity, waitMs } : { claims, keep, waitMs: Infinity };
   }
 
   #seats(): Seats<LeaseId> {
@@ -182,8 +183,16 @@ export class Balancer {
     const urgentAt = now - OVERDUE_MS.urgent;
     if (activeAt > urgentAt) return [];
     const delayed = noun === 'item' ? free.freeSince(now - OVERDUE_MS.afterDelay - rebalanceDelay) : [];
-    const overdue = new Set([...freeFailing.freeSince(urgentAt), ...fresh.freeSince(urgentAt), ...delayed]);
-    return [...overdue].filter(this.#canRun).slice(0, BATCH_OPS);
+    return this.#firstBatch(freeFailing.freeSince(urgentAt), fresh.freeSince(urgentAt), delayed);
+  }
+
+  /** Returns as many items as one transaction can claim. */
+  #firstBatch(...lists: readonly Iterable<string>[]): readonly string[] {
+    const batch = new Set<string>();
+    for (const list of lists) {
+      for (const id of list) if (this.#canRun(id) && batch.add(id).size === BATCH_OPS) return [...batch];
+    }
+    return [...batch];
   }
 
   /**
@@ -194,7 +203,7 @@ export class Balancer {
     const board = this.#board;
     const hasHealthy = board.isSuspect(this.#self);
     const freeAt = hasHealthy ? now - OVERDUE_MS.afterDelay - this.#spec.rebalanceDelay : now;
-    const claims = [...board.free.freeSince(freeAt)].filter(this.#canRun).slice(0, BATCH_OPS);
+    const claims = this.#firstBatch(board.free.freeSince(freeAt));
     const mayHandOver = hasHealthy && !board.free.sorted.some(this.#canRun);
     this.#unbalancedAt = undefined;
     return { claims, keep: mayHandOver ? this.#evenShare : Infinity, waitMs: CHECK_MS };

@@ -2,7 +2,8 @@
  * Decides whether a worker is to blame for the failures of its items. The evidence is the items that were healthy until they
  * failed here. An item that fails on the next worker too is no evidence, so a broken item or database blames no worker for long.
  */
-import { recoveryMsAfter, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import { SERIES_GAP_MS } from '#common/work-outcomes.js';
+import { outlastMs } from './recovery.js';
 import type { Entry } from './set-board.js';
 
 /** The wait before a trial. Its maximum, a trial and the handovers together stay below half an hour. */
@@ -42,7 +43,9 @@ export interface Standing {
   readonly owned: number;
   /** The number that each worker would own in an even split, rounded down. */
   readonly evenShare: number;
-  readonly isOtherUnblamed: boolean;
+  readonly isOtherHealthy: boolean;
+  /** The partitions that it cannot take. */
+  readonly hung: readonly string[];
 }
 
 export class Blame {
@@ -63,7 +66,7 @@ export class Blame {
     return this.#isBlamed;
   }
 
-  /** Whether the worker is blamed while another one is not. */
+  /** Whether the worker is blamed while another one is healthy. */
   get isSuspect(): boolean {
     return this.#isSuspect;
   }
@@ -74,6 +77,12 @@ export class Blame {
 
   hasStalledRecently(now: number): boolean {
     return this.#stallProbation.isRunning(now);
+  }
+
+  /** Call it for each lease. A worker that has lost its items would otherwise be blamed for a single failure. */
+  startLease(): void {
+    if (!this.#isBlamed) this.#failedHere.clear();
+    this.#undecided.clear();
   }
 
   /** Records a failed run. `failures` is 1 if the item was healthy until then. */
@@ -87,7 +96,7 @@ export class Blame {
     if (!this.#failedHere.delete(id) && failures > 1) return;
     if (this.#failedHere.size === 0 && !this.#isBlamed) this.#longestMs = 0;
     this.#failedHere.set(id, { failures, at: now });
-    if (ms < SERIES_GAP_MS) this.#longestMs = Math.max(this.#longestMs, ms);
+    this.#longestMs = Math.max(this.#longestMs, ms);
     if (!this.#isBlamed || failures > 1) return;
     this.#trial = undefined;
     this.#probation.start(now);
@@ -106,23 +115,28 @@ export class Blame {
     this.#failedHere.delete(id);
   }
 
-  update({ owned, evenShare, isOtherUnblamed }: Standing, now: number): void {
-    // An earlier trial would take an item that has never left its healthy worker.
-    const isTrialDue = !this.#probation.isRunning(now) && this.#undecided.size === 0;
-    if (this.#isSuspect && isTrialDue) this.#runTrial(owned, evenShare, now);
+  update({ owned, evenShare, isOtherHealthy, hung }: Standing, now: number): void {
+    if (this.#isSuspect && this.#isTrialDue(hung, now)) this.#runTrial(owned, evenShare, now);
     if (!this.#isSuspect) this.#forgetOld(now);
     const isBlamed = this.#failedHere.size > owned;
     if (isBlamed && !this.#isBlamed) this.#probation.start(now);
     this.#isBlamed = isBlamed;
-    this.#isSuspect = isBlamed && isOtherUnblamed;
+    this.#isSuspect = isBlamed && isOtherHealthy;
     if (!this.#isSuspect) this.#trial = undefined;
+  }
+
+  /** A trial waits until the worker could take one of its former items. Otherwise it would restart another worker's. */
+  #isTrialDue(hung: readonly string[], now: number): boolean {
+    return (
+      !this.#probation.isRunning(now) && this.#undecided.size === 0 && !hung.some((id) => this.#failedHere.has(id))
+    );
   }
 
   /** Requests one more item, and clears the evidence when that item has run for long enough. */
   #runTrial(owned: number, evenShare: number, now: number): void {
     const trial = (this.#trial ??= { quota: owned + 1 });
     trial.filledAt = owned >= trial.quota ? (trial.filledAt ?? now) : undefined;
-    const hasPassed = trial.filledAt !== undefined && now - trial.filledAt >= recoveryMsAfter(this.#longestMs);
+    const hasPassed = trial.filledAt !== undefined && now - trial.filledAt >= outlastMs(this.#longestMs);
     const hasItsShare = trial.quota > evenShare;
     if (hasPassed || hasItsShare) this.#failedHere.clear();
   }

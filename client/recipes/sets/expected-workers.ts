@@ -39,9 +39,14 @@ export function isMissingWorkers(workers: Workers): boolean {
   return workers.size < lowestExpected(workers);
 }
 
-/** Returns how many items each worker may own by claiming before its `rebalanceDelay` has passed. */
-export function earlyLimits(workers: Workers, count: number): (worker: LeaseId) => number {
-  const limit = isMissingWorkers(workers) ? Math.max(1, Math.floor(count / lowestExpected(workers))) : count;
+/** Returns how many healthy items each worker may own by claiming before its `rebalanceDelay` has passed. */
+export function earlyLimits(
+  workers: Workers,
+  { healthy, failing }: { readonly healthy: number; readonly failing: number },
+): (worker: LeaseId) => number {
+  // A worker whose items have failed must not fill the gap with those of a missing worker.
+  const usualShare = Math.floor(healthy / lowestExpected(workers)) - failing;
+  const limit = isMissingWorkers(workers) ? Math.max(1, usualShare) : healthy;
   // A worker of 0.2.0 may wait for the whole delay, so the others leave no partitions for it.
   return (worker) => (workers.get(worker)?.expected === undefined ? 0 : limit);
 }

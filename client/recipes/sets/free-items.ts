@@ -1,11 +1,9 @@
-/** A set of items without an owner. It is sorted only when it has changed, and a worker reads its order. */
+/** A sorted set of items without an owner. */
 export class FreeItems {
   readonly #compare: (a: string, b: string) => number;
   /** When each item became free, oldest first. */
   readonly #since = new Map<string, number>();
-  #sorted: readonly string[] = [];
-  readonly #added = new Set<string>();
-  #hasChanged = false;
+  readonly #sorted: string[] = [];
 
   constructor(compare: (a: string, b: string) => number) {
     this.#compare = compare;
@@ -15,26 +13,24 @@ export class FreeItems {
     return this.#since.size;
   }
 
+  get sorted(): readonly string[] {
+    return this.#sorted;
+  }
+
   /** Adds or removes an item. An item that stays free keeps its time. */
   set(id: string, isFree: boolean, now: number): void {
     if (isFree === this.#since.has(id)) return;
-    this.#hasChanged = true;
     if (isFree) {
       this.#since.set(id, now);
-      this.#added.add(id);
+      this.#sorted.splice(this.#positionOf(id), 0, id);
     } else {
       this.#since.delete(id);
-      this.#added.delete(id);
+      this.#sorted.splice(this.#positionOf(id), 1);
     }
   }
 
-  get sorted(): readonly string[] {
-    if (!this.#hasChanged) return this.#sorted;
-    const kept = this.#sorted.filter((id) => this.#since.has(id) && !this.#added.has(id));
-    this.#sorted = this.#added.size === 0 ? kept : [...kept, ...this.#added].sort(this.#compare);
-    this.#added.clear();
-    this.#hasChanged = false;
-    return this.#sorted;
+  isFreeSince(id: string, time: number): boolean {
+    return (this.#since.get(id) ?? Infinity) <= time;
   }
 
   /** Yields the items that have been free since `time` or longer. */
@@ -43,5 +39,17 @@ export class FreeItems {
       if (since > time) return;
       yield id;
     }
+  }
+
+  /** Returns the number of items that precede `id`. */
+  #positionOf(id: string): number {
+    let low = 0;
+    let high = this.#sorted.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#compare(this.#sorted[middle] as string, id) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 }

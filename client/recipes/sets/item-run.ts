@@ -1,7 +1,7 @@
 /** One ownership of an item. It calls the application's function, and again after each error. */
 import { shortClientName } from '#common/client-name.js';
 import { type ItemFailure, OWNERS, TRIED_MAX } from '#common/recipes/sets.js';
-import { OUTCOME_TEXT_LENGTH_MAX, recoveryMsAfter, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import { OUTCOME_TEXT_LENGTH_MAX, SERIES_GAP_MS } from '#common/work-outcomes.js';
 import { pause } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
@@ -19,9 +19,8 @@ import { Assignment } from './assignment.js';
 import type { Blame } from './blame.js';
 import type { HungCallbacks } from './hung-callbacks.js';
 import type { ItemNames, ItemSource, SetSpec } from './item-source.js';
+import { faultMsOf, recoveryMsOf } from './recovery.js';
 import type { StoredFailure } from './set-board.js';
-
-const SINGLE_FAILURE_WEIGHT = 0.6;
 
 export interface RunHost {
   readonly worker: Worker;
@@ -49,6 +48,9 @@ export class ItemRun {
   readonly #host: RunHost;
   readonly #names: ItemNames;
   #startedAt = 0;
+  /** Whether the item was failing when its latest run started. */
+  #isRetry = false;
+  #excuses = 0;
   #recovery: Timer | undefined;
 
   constructor(host: RunHost, id: string, token: number, inherited: StoredFailure | undefined) {
@@ -126,11 +128,12 @@ export class ItemRun {
   }
 
   #runOnce(body: () => unknown, abandon: () => void): Promise<WorkEnd<void> | { readonly fate: 'unstarted' }> {
-    const { worker } = this.#host;
+    const { worker, spec } = this.#host;
     const { deps, lease } = worker;
     const { assignment } = this;
     const work: Work = {
-      kind: 'partition',
+      kind: spec.noun,
+      excuses: this.#excuses,
       name: this.#name,
       lease,
       owner: assignment,
@@ -168,6 +171,7 @@ export class ItemRun {
       },
     };
     const { failure } = this;
+    this.#isRetry = failure !== undefined;
     if (failure !== undefined)
       this.#recovery = deps.clock.setTimer(() => this.recover(), recoveryMsOf(failure), { unref: true });
     try {
@@ -185,13 +189,15 @@ export class ItemRun {
     this.recover();
   }
 
-  /** Records an error, unless an outage has caused it, and returns the delay before the next run. */
-  #threw({ error, causes }: Thrown, errors: number): number {
+  /** Records an error, unless an outage has caused it or it is excused, and returns the delay before the next run. */
+  #threw({ fate, error, causes }: Thrown, errors: number): number {
     const { worker, spec } = this.#host;
     const { clock, random } = worker.deps;
     const durationMs = clock.now() - this.#startedAt;
     const quickMs = spec.noun === 'partition' ? backoffMs(errors, random) : undefined;
-    if (causes.includes('outage')) return quickMs ?? jittered(nextJitteredBase(0, 0), random);
+    const isExcused = fate === 'excused';
+    this.#excuses = durationMs < SERIES_GAP_MS ? this.#excuses + Number(isExcused) : 0;
+    if (isExcused || causes.includes('outage')) return quickMs ?? jittered(nextJitteredBase(0, 0), random);
     if (spec.noun === 'item') this.#fail('error', error, durationMs);
     else this.#countHere(durationMs);
     const delayMs = quickMs ?? jittered(this.failure?.backoffMs ?? 0, random);
@@ -210,6 +216,8 @@ export class ItemRun {
     const { failures = 0, tried = [], backoffMs: lastMs = 0, longestMs = 0 } = this.failure ?? {};
     const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
     const hasBackoff = spec.noun === 'item' && kind !== 'invalid';
+    const isStall = kind === 'stall';
+    const ms = faultMsOf(durationMs, this.#isRetry, isStall ? spec.progressTimeout : 0);
     this.#countHere(durationMs);
     this.failure = {
       kind,
@@ -218,9 +226,10 @@ export class ItemRun {
       client: shortClientName(deps.instance),
       tried: [...others, lease.id].slice(-TRIED_MAX),
       backoffMs: hasBackoff ? nextJitteredBase(lastMs, durationMs) : 0,
-      longestMs: durationMs < SERIES_GAP_MS ? Math.max(longestMs, Math.round(durationMs)) : 0,
+      // The first failed run may have worked for most of its duration.
+      longestMs: failures > 1 ? Math.max(longestMs, ms) : ms,
     };
-    blame.failed(this.id, { failures: failures + 1, ms: durationMs, isStall: kind === 'stall' }, deps.clock.now());
+    blame.failed(this.id, { failures: failures + 1, ms, isStall }, deps.clock.now());
     this.#host.onChange(this.id);
   }
 
@@ -249,9 +258,4 @@ export class ItemRun {
     await pause(this.#host.worker.deps.clock, Math.max(0, ms), this.assignment.signal).catch(() => undefined);
     this.isWaiting = false;
   }
-}
-
-/** A single failure is no finding, and is forgotten once a run has clearly outlasted it. The trial of its worker waits for that. */
-function recoveryMsOf({ failures, longestMs }: ItemFailure): number {
-  return recoveryMsAfter(failures === 1 ? longestMs * SINGLE_FAILURE_WEIGHT : longestMs);
 }

@@ -67,16 +67,17 @@ export class OwnedItems {
     this.#handOver(run, this.#host.source.has(id) ? 'the value of the item has changed' : 'the item was deleted');
   }
 
-  /** Hands over the newest healthy items beyond `keep`. */
+  /** Hands over the newest healthy items beyond `keep`, except the pinned ones. */
   keepOnly(keep: number, isPinned: (id: string) => boolean): void {
     const board = this.#board;
     const { worker, spec } = this.#host;
     const counts = ({ id }: ItemRun): boolean => board.entry(id).exists && !board.entry(id).isFailing;
     const staysOrMoves = [...this.#leaving].filter((run) => counts(run) && !this.#restarting.has(run));
-    if (board.loadOf(worker.lease.id).healthy - staysOrMoves.length <= keep) return;
+    const surplus = board.loadOf(worker.lease.id).healthy - staysOrMoves.length - keep;
+    if (surplus <= 0) return;
     const isStaying = (run: ItemRun): boolean => !this.#leaving.has(run) || this.#restarting.has(run);
     const staying = [...this.runs.values()].filter((run) => counts(run) && isStaying(run) && !isPinned(run.id));
-    for (const run of staying.slice(keep)) {
+    for (const run of staying.slice(-surplus)) {
       if (!this.#restarting.delete(run)) this.#handOver(run, `the ${spec.noun} is moving to another worker`);
     }
   }
@@ -84,7 +85,7 @@ export class OwnedItems {
   /** Ends those of `ids` that wait for their next run, and should have it on another worker. Their failure must be stored. */
   moveFailing(ids: Iterable<string>): void {
     const board = this.#board;
-    const { worker, spec, blame } = this.#host;
+    const { worker, spec } = this.#host;
     if (spec.noun === 'partition') return;
     let placement: Placement | undefined;
     for (const id of ids) {
@@ -92,7 +93,7 @@ export class OwnedItems {
       const { failure: stored } = board.entry(id);
       if (run?.failure === undefined || stored === undefined || !run.isWaiting || this.#leaving.has(run)) continue;
       const { failure, failuresHere } = run;
-      const errorsMax = failure.kind === 'invalid' || blame.isSuspect ? 1 : ERRORS_PER_WORKER;
+      const errorsMax = failure.kind === 'invalid' || board.isSuspect(worker.lease.id) ? 1 : ERRORS_PER_WORKER;
       if (failuresHere < errorsMax || stored.failures !== failure.failures) continue;
       placement ??= new Placement(board);
       if (placement.hasBetterWorker(worker.lease.id, failure)) run.end('the item is moving to another worker');
@@ -107,7 +108,7 @@ export class OwnedItems {
       const { failure: stored, exists } = this.#board.entry(id);
       const run = this.runs.get(id);
       const known = this.#board.tracksFailures ? run?.failure : undefined;
-      // The other workers remember an orphan until they see its key again.
+      // The other workers remember an orphan for a while, unless they see its key again.
       if (run !== undefined && stored?.isOrphan === true) writes.set(id, known ?? stored);
       else if (run !== undefined && !isSameFailure(known, stored)) writes.set(id, known);
       else if (run === undefined && !exists && stored !== undefined) writes.set(id, undefined);
@@ -116,10 +117,14 @@ export class OwnedItems {
     return writes;
   }
 
-  /** Returns the next ended runs whose keys must be deleted, or written again because the item restarts. */
-  ended(isRestart: boolean): readonly ItemRun[] {
+  /**
+   * Returns the next ended runs whose keys must be deleted, or written again because the item restarts. With `awaitsFailures`,
+   * it omits those whose failure may not be stored yet.
+   */
+  ended(isRestart: boolean, awaitsFailures: boolean): readonly ItemRun[] {
     const runs: ItemRun[] = [];
     for (const run of this.#ended) {
+      if (awaitsFailures && this.#unstored.has(run.id)) continue;
       const restarts = this.#restarting.has(run) && this.#board.entry(run.id).exists;
       if (restarts === isRestart && runs.push(run) === BATCH_OPS) break;
     }

@@ -41,6 +41,7 @@ export class Placement {
 
   /** Whether the owner should pass a failing item on. Each worker tries an invalid value once, as its schema may be newer. */
   hasBetterWorker(owner: LeaseId, { kind, tried }: ItemFailure): boolean {
+    if (this.#candidates.some(({ id, isSuspect }) => id === owner && isSuspect)) return true;
     const others = this.#candidates.filter(({ id, isHealthy }) => id !== owner && isHealthy);
     if (kind !== 'invalid') return others.length > 0;
     return tried.length < TRIED_MAX && others.some(({ id }) => !tried.includes(id));

@@ -38,6 +38,10 @@ export interface Load {
   failing: number;
 }
 
+/** How long an orphan counts. A worker that has joined since does not know it, so the views differ for this long. */
+const ORPHAN_MS = 5_000;
+/** An item that gets an owner after this long is part of a backlog. */
+const BACKLOG_MS = 1_000;
 const NO_ENTRY: Entry = { exists: false, owner: undefined, failure: undefined, isFailing: false, isFresh: false };
 const NO_LOAD: Readonly<Load> = { healthy: 0, failing: 0 };
 
@@ -52,13 +56,17 @@ export class SetBoard {
   workers: Workers = new Map();
   /** The record of the oldest worker, even if it does not agree. */
   oldest: WorkerRecord | undefined;
-  /** The last time at which an item got an owner, or a worker changed its record. */
+  /** Whether all workers follow the rules for failing items. Otherwise no item counts as failing. */
+  tracksFailures = true;
+  /** The last time at which an item of a backlog got an owner, or a worker changed its record. */
   activeAt = 0;
   readonly #spec: SetSpec;
   readonly #entries = new Map<string, Entry>();
   readonly #loads = new Map<LeaseId | undefined, Load>();
   readonly #workerKeys = new Map<string, KeyValue>();
   #hung: ReadonlySet<string> = new Set();
+  /** When each orphan is forgotten, earliest first. */
+  readonly #orphans = new Map<string, number>();
   #hasChangedWorkers = false;
   readonly #changedKeys = new Set<string>();
   readonly #changedItems = new Set<string>();
@@ -71,9 +79,10 @@ export class SetBoard {
     this.freeFailing = new FreeItems(spec.compare);
   }
 
-  /** Whether all workers follow the rules for failing items. */
-  get tracksFailures(): boolean {
-    return [...this.workers.values()].every(({ tracksFailures }) => tracksFailures === true);
+  /** The time at which `update` is due even without a change. */
+  get expiresAt(): number {
+    const [first = Infinity] = this.#orphans.values();
+    return first;
   }
 
   entry(id: string): Entry {
@@ -95,9 +104,16 @@ export class SetBoard {
 
   /** Whether the other workers leave this one out of the shares. */
   isSuspect(worker: LeaseId): boolean {
-    const { workers } = this;
-    if (workers.get(worker)?.stalled !== true) return false;
-    return [...workers.values()].some(({ stalled }) => stalled !== true);
+    return this.workers.get(worker)?.stalled === true && this.isOtherHealthy(worker);
+  }
+
+  /** Whether another worker is not blamed, and not all of its items are failing. */
+  isOtherHealthy(worker: LeaseId): boolean {
+    for (const [id, { stalled }] of this.workers) {
+      const { healthy, failing } = this.loadOf(id);
+      if (id !== worker && stalled !== true && (healthy > 0 || failing === 0)) return true;
+    }
+    return false;
   }
 
   keyChanged(key: string): void {
@@ -113,6 +129,10 @@ export class SetBoard {
     for (const key of this.#changedKeys) this.#readKey(key, keys.get(key));
     this.#changedKeys.clear();
     if (this.#hasChangedWorkers) this.#readWorkers(now);
+    for (const [id, endsAt] of this.#orphans) {
+      if (endsAt > now) break;
+      this.#changedItems.add(id);
+    }
     const ids = [...this.#changedItems];
     this.#changedItems.clear();
     for (const id of ids) this.#replace(id, this.#readItem(id, keys, source.has(id), now), now);
@@ -140,7 +160,11 @@ export class SetBoard {
     this.oldest = all.at(-1)?.record;
     this.activeAt = now;
     this.#hasChangedWorkers = false;
-    const hung = new Set([...this.workers.values()].flatMap((record) => record.hung ?? []));
+    const records = [...this.workers.values()];
+    const tracksFailures = records.every((record) => record.tracksFailures === true);
+    if (tracksFailures !== this.tracksFailures) for (const id of this.#entries.keys()) this.#changedItems.add(id);
+    this.tracksFailures = tracksFailures;
+    const hung = new Set(tracksFailures ? records.flatMap((record) => record.hung ?? []) : []);
     for (const id of [...hung, ...this.#hung]) if (hung.has(id) !== this.#hung.has(id)) this.#changedItems.add(id);
     this.#hung = hung;
   }
@@ -149,8 +173,11 @@ export class SetBoard {
     const { prefix, noun } = this.#spec;
     const before = this.entry(id);
     const owner = keys.get(prefix + OWNERS + id);
-    const failure = this.#readFailure(keys.get(prefix + FAILURES + id), before.failure, exists, now);
-    if (owner !== undefined && owner !== before.owner) this.activeAt = now;
+    const failure = this.tracksFailures ? this.#readFailure(id, keys, exists, now) : undefined;
+    if (failure?.isOrphan !== true) this.#orphans.delete(id);
+    else if (!this.#orphans.has(id)) this.#orphans.set(id, now + ORPHAN_MS);
+    const hasWaited = [this.free, this.freeFailing].some((items) => items.isFreeSince(id, now - BACKLOG_MS));
+    if (owner !== undefined && hasWaited) this.activeAt = now;
     const isFresh =
       before.owner === undefined
         ? before.isFresh || (this.#isLoaded && !before.exists)
@@ -160,14 +187,17 @@ export class SetBoard {
   }
 
   #readFailure(
-    kv: KeyValue | undefined,
-    before: StoredFailure | undefined,
+    id: string,
+    keys: ReadonlyMap<string, KeyValue>,
     exists: boolean,
     now: number,
   ): StoredFailure | undefined {
+    const kv = keys.get(this.#spec.prefix + FAILURES + id);
+    const before = this.entry(id).failure;
     if (kv === undefined) {
+      const isForgotten = (this.#orphans.get(id) ?? Infinity) <= now;
       const hasLostLease = exists && before?.lease !== undefined && !this.#isWorker(before.lease);
-      return hasLostLease ? { ...before, isOrphan: true } : undefined;
+      return hasLostLease && !isForgotten ? { ...before, isOrphan: true } : undefined;
     }
     const failure = decodeFailure(kv.text());
     if (failure === undefined) return undefined;

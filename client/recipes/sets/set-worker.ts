@@ -78,17 +78,18 @@ class SetWorker {
     this.#changes = new ChangeSignal(worker.deps.clock);
     this.#board = new SetBoard(spec);
     this.#copy = new RangeMirror((key) => this.#board.keyChanged(key));
-    this.#writer = new SetWriter(worker, spec.prefix, this.#copy, this.#board);
+    this.#writer = new SetWriter(worker, spec.prefix, this.#copy, this.#board, () => this.#changes.notify());
     this.#balancer = new Balancer(worker.lease.id, this.#board, spec, (id) => this.#canRun(id));
   }
 
   async run(): Promise<void> {
     const worker = this.#worker;
     const { lease, deps } = worker;
-    const { spec, history } = this.#call;
+    const { spec, history, blame } = this.#call;
     const { prefix } = spec;
     const notify = (): void => this.#changes.notify();
     history.recoverAfter(worker, prefix);
+    blame.startLease();
     const { lostLeases } = history;
     const returning = lostLeases.length > 0 ? true : undefined;
     const record = encodeWorker({ ...this.#fixedFields, stalled: history.wasBlamed, returning });
@@ -103,7 +104,7 @@ class SetWorker {
       if (!this.#copy.isCurrent || !source.isKnown) return undefined;
       this.#follow(source, owned);
       const waitMs = await this.#step(source, owned);
-      return Math.min(waitMs ?? Infinity, this.#writer.waitMs);
+      return Math.min(waitMs ?? Infinity, Math.max(0, this.#board.expiresAt - deps.clock.now()));
     };
     await worker.spawn(worker.repeat(this.#changes, step));
     await owned.stopAll();
@@ -123,14 +124,17 @@ class SetWorker {
     this.#changedValues.clear();
     for (const id of changed) {
       blame.observe(id, board.entry(id));
-      if (owned.follow(id)) this.#balancer.claimed(id, now);
+      this.#balancer.follow(id, owned.follow(id), now);
     }
     const { workers, total } = board;
     const evenShare = Math.floor((total.healthy + total.failing) / workers.size);
-    const isOtherUnblamed = [...workers].some(([id, { stalled }]) => id !== lease.id && stalled !== true);
-    blame.update({ owned: board.loadOf(lease.id).healthy, evenShare, isOtherUnblamed }, now);
-    this.#hungPartitions = new Set(hung.partitions);
-    owned.moveFailing(workers === this.#membership.workers ? changed : owned.runs.keys());
+    const isOtherHealthy = board.isOtherHealthy(lease.id);
+    const wasSuspect = blame.isSuspect;
+    const { partitions } = hung;
+    blame.update({ owned: board.loadOf(lease.id).healthy, evenShare, isOtherHealthy, hung: partitions }, now);
+    this.#hungPartitions = new Set(partitions);
+    const mayAllMove = workers !== this.#membership.workers || blame.isSuspect !== wasSuspect;
+    owned.moveFailing(mayAllMove ? owned.runs.keys() : changed);
     const ids = [...workers.keys()].join();
     this.#membership = { workers, ids, changedAt: ids === this.#membership.ids ? this.#membership.changedAt : now };
     traceWork('partitions.owned', spec.metricName, owned.runs.size);
@@ -150,17 +154,25 @@ class SetWorker {
     this.#isAgreementChecked = true;
   }
 
-  /** Makes at most one write. The other workers learn of a failure before they see its item free. */
+  /** Makes one write of each kind, so that a stream of failures holds up no claim or release. */
   async #step(source: ItemSource, owned: OwnedItems): Promise<Wait> {
     const writer = this.#writer;
+    const { expected, returning } = this.#board.workers.get(this.#worker.lease.id) ?? {};
+    if (await this.#storeRecord(source, { expected, returning })) return undefined;
+    const waitMs = await this.#balance(source, owned);
+    // The other workers must learn of a failure before they see its item free.
+    const isStoring = await writer.failures(owned.unstoredFailures());
+    await writer.release(owned.ended(false, isStoring));
+    await writer.claim(owned.ended(true, isStoring).map(({ id }) => id));
+    return waitMs;
+  }
+
+  /** Moves toward the worker's share, with at most one write. */
+  async #balance(source: ItemSource, owned: OwnedItems): Promise<Wait> {
     const { workers } = this.#board;
     const { lease, deps } = this.#worker;
     const { history, blame } = this.#call;
     const { expected, returning } = workers.get(lease.id) ?? {};
-    if (await this.#storeRecord(source, { expected, returning })) return undefined;
-    if (await writer.failures(owned.unstoredFailures())) return undefined;
-    if (await writer.release(owned.ended(false))) return undefined;
-    if (await writer.claim(owned.ended(true).map(({ id }) => id))) return undefined;
     const reservedMs = isReserving(workers) ? this.#reservedUntil - deps.clock.now() : 0;
     if (returning === true) return this.#recover(source, reservedMs);
     if (reservedMs > 0) return reservedMs;
@@ -174,7 +186,7 @@ class SetWorker {
     if (await this.#storeRecord(source, { expected: next.expected })) return undefined;
     const { claims, keep, waitMs } = this.#balancer.decide(deps.clock.now());
     owned.keepOnly(keep, (id) => this.#balancer.isPinned(id));
-    if (await writer.claim(claims)) return undefined;
+    if (await this.#writer.claim(claims)) return undefined;
     const isWatchingBlame = blame.isSuspect || this.#isStalled || this.#hungPartitions.size > 0;
     return Math.min(waitMs, next.waitMs, isWatchingBlame ? BLAME_CHECK_MS : Infinity);
   }
@@ -246,6 +258,6 @@ class SetWorker {
   }
 
   #canRun(id: string): boolean {
-    return !this.#hungPartitions.has(id) && !(this.#call.hung.isFull && this.#board.entry(id).isFailing);
+    return !this.#hungPartitions.has(id) && !(this.#call.hung.isRefused(id) && this.#board.entry(id).isFailing);
   }
 }

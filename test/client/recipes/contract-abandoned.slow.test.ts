@@ -1,11 +1,11 @@
 /** Checks one rule of docs/concepts/recipe-contract.md: no state of a recipe blocks its name after its users are gone. */
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../client/index.js';
+import { type Client, workSet } from '../../../client/index.js';
 import type { TestCluster } from '../../../testing/index.js';
 import { errorOf, never, startCluster, startWithClients } from '../fixture.js';
 import { dataRows } from './contract/data-rows.js';
 import { lockRows } from './contract/lock-rows.js';
-import { noop, type RecipeRow } from './contract/row.js';
+import { noop, numberSchema, type RecipeRow } from './contract/row.js';
 import { workerRows } from './contract/worker-rows.js';
 
 /** Resolves in the middle of using a recipe, and never cleans up. `size` is a setting that all users must agree on. */
@@ -27,6 +27,10 @@ const times = (count: number, call: () => Promise<unknown>) => Promise.all(Array
 const uses: Readonly<Record<string, Use>> = {
   semaphore: (client, permits) => times(permits, () => client.semaphore('x', { permits }).acquire()),
   partitions: (client, count) => inside((callback) => client.partitions('x', { count }).run(callback)),
+  workSet: async (client, size) => {
+    await client.kv.put(`items-${size}/a`, '1');
+    await inside((callback) => workSet(client, 'x', { prefix: `items-${size}/`, value: numberSchema }).run(callback));
+  },
   barrier: (client, count) => times(count, () => client.barrier('x').enter({ count })),
   // A latch keeps its count, because participants may exit after `countDown`. The second user completes it.
   latch: async (client, size) => {

@@ -92,7 +92,7 @@ async function expectReported(option: string, use: (client: Client) => unknown):
 describe('the shared contract tests of the SDK recipes (mutex, queue, cron and others)', () => {
   it('cover every Client method that creates a recipe', () => {
     const recipes = Object.getOwnPropertyNames(Client.prototype).filter((name) => !NOT_RECIPES.includes(name));
-    expect(new Set(Object.keys(table))).toEqual(new Set([...recipes, 'locks']));
+    expect(new Set(Object.keys(table))).toEqual(new Set([...recipes, 'locks', 'workSet']));
   });
 
   it('cover exactly the calls whose default timeouts are documented', () => {

@@ -64,7 +64,7 @@ describe.each(Object.entries(LOOPS))('a loop over %s that client.close interrupt
     expect(await endIn(recipe)).toBe('CLOSED');
   });
 
-  it.each(['mutex', 'election', 'partitions'] as const)('ends in the callback of %s', async (recipe) => {
+  it.each(['mutex', 'election', 'partitions', 'workSet'] as const)('ends in the callback of %s', async (recipe) => {
     expect(await endIn(recipe)).toBe('ended');
   });
 
@@ -352,22 +352,25 @@ describe.each([
   });
 });
 
-describe.each(['mutex', 'once', 'cron', 'queue', 'feed', 'partitions'] as const)('client.close in %s', (kind) => {
-  it.each([
-    [1_000, 30_000, []],
-    [60_000, 30_000, ['timeout of 5000 ms']],
-    [60_000, 2_000, ['stopTimeout of 2000 ms']],
-  ])('with a callback of %i ms and a stopTimeout of %i warns of %j', async (ms, stopTimeout, warnings) => {
-    const { cluster, client, sleep } = await startWithClients();
-    ROWS[kind]
-      .run?.(client, ({ stopSignal }) => aborted(stopSignal).then(() => sleep(ms)), { stopTimeout })
-      .catch(noop);
-    await cluster.advance(2_000);
-    await cluster.advanceUntil(client.close());
-    const named = cluster.timeline.join('\n').match(/(?<=client\.close .* its )\w+ of \d+ ms/g) ?? [];
-    expect(named.slice(0, 1)).toEqual(warnings);
-  });
-});
+describe.each(['mutex', 'once', 'cron', 'queue', 'feed', 'partitions', 'workSet'] as const)(
+  'client.close in %s',
+  (kind) => {
+    it.each([
+      [1_000, 30_000, []],
+      [60_000, 30_000, ['timeout of 5000 ms']],
+      [60_000, 2_000, ['stopTimeout of 2000 ms']],
+    ])('with a callback of %i ms and a stopTimeout of %i warns of %j', async (ms, stopTimeout, warnings) => {
+      const { cluster, client, sleep } = await startWithClients();
+      ROWS[kind]
+        .run?.(client, ({ stopSignal }) => aborted(stopSignal).then(() => sleep(ms)), { stopTimeout })
+        .catch(noop);
+      await cluster.advance(2_000);
+      await cluster.advanceUntil(client.close());
+      const named = cluster.timeline.join('\n').match(/(?<=client\.close .* its )\w+ of \d+ ms/g) ?? [];
+      expect(named.slice(0, 1)).toEqual(warnings);
+    });
+  },
+);
 
 describe('a job that fails after every stop', () => {
   it.each([
@@ -419,7 +422,7 @@ describe('a job on its last attempt that fails with its own error', () => {
 });
 
 describe('client.close', () => {
-  it.each(['election', 'partitions'] as const)(
+  it.each(['election', 'partitions', 'workSet'] as const)(
     'aborts the signal of %s with a reason that is no loss',
     async (kind) => {
       const { cluster, client } = await startWithClients();

@@ -1,7 +1,8 @@
 /** Tests that a loss, an outage or a pause is no failure of the work, wherever its error arose, and that other errors are. */
 import { describe, expect, it } from 'vitest';
-import { type Client, put, QuorateError } from '../../../client/index.js';
+import { type Client, put, QuorateError, workSet } from '../../../client/index.js';
 import { aborted, never, startWithClients, waitFor } from '../fixture.js';
+import { numberSchema } from './contract/row.js';
 
 type Body = () => Promise<unknown>;
 /** Runs `body` as one piece of work. Resolves with a function that returns whether that work has failed. */
@@ -22,6 +23,17 @@ const RECIPES = {
   },
   batch: async (client, body, options) =>
     rejectionOf(client.feed('f', { prefix: 'p/' }).consume(({ kind }) => kind === 'synced' && body(), options)),
+  'work item': async (client, body, options) => {
+    const set = workSet(client, 's', { prefix: 'items/', value: numberSchema });
+    let hasFailed = false;
+    await client.kv.put('items/a', '1');
+    void set.run(async () => {
+      // A failed item runs again too, but with a stored failure.
+      hasFailed ||= (await set.status('a'))?.state === 'failing';
+      if (!hasFailed) await body();
+    }, options);
+    return async () => hasFailed;
+  },
   term: async (client, body, options) => rejectionOf(client.election('e').lead(body, options)),
 } satisfies Record<string, Recipe>;
 const GRACE = { outageGrace: 120_000 };

@@ -8,6 +8,7 @@ import { RestartReasons } from '../../../client/recipes/runtime/restart-reasons.
 import { startServer, TestClock } from '../../../server/index.js';
 import { runnableBlocks } from '../doc-blocks.js';
 import { aborted, never, OUTAGE_MS, startCluster, waitFor } from '../fixture.js';
+import { runOneItem } from './contract/worker-rows.js';
 
 type Body = (handle: any) => Promise<unknown>; // oxlint-disable-line typescript/no-explicit-any -- Each recipe has its own argument.
 type Recipe = (client: Client, body: Body, options: object) => Promise<unknown>;
@@ -24,6 +25,7 @@ const RECIPES = {
   once: (client, body, options) => client.once('w', body, options),
   lead: (client, body, options) => client.election('w').lead(body, { restart: true, ...options }),
   partitions: (client, body, options) => client.partitions('w', { count: 1 }).run(body, options),
+  workSet: (client, body, options) => runOneItem(client, body, options, 'w'),
   feed: (client, body, options) =>
     client.feed('w', { prefix: 'p/' }).consume((batch) => batch.kind === 'synced' && body(batch), options),
   queue: async (client, body, options) => {
@@ -280,14 +282,14 @@ describe('isLive stays true', () => {
     expect([await staysLive(120_000), a.stats().abandonedCallbacks, runs]).toEqual([true, 1, 3]);
   });
 
-  it.each(['lead', 'feed', 'partitions', 'mutex.run'] as const)(
+  it.each(['lead', 'feed', 'partitions', 'workSet', 'mutex.run'] as const)(
     'during and after an outage for which a callback of %s waits',
     async (name) => {
       const { cluster, a, sleep, start, staysLive } = await setUp();
       const write: Body = () => sleep(1_000).then(() => a.locks.request('inner', () => sleep(10_000)));
       await start(RECIPES[name], firstOnly(write), { progressTimeout: 5_000 });
       cluster.kill('m1');
-      expect([await staysLive(OUTAGE_MS), a.stats().abandonedCallbacks]).toEqual([true, 1]);
+      expect([await staysLive(OUTAGE_MS), a.stats().abandonedCallbacks]).toEqual([true, name === 'workSet' ? 0 : 1]);
       await cluster.recover();
       expect([await staysLive(60_000), a.stats().abandonedCallbacks]).toEqual([true, 0]);
     },

@@ -5,6 +5,7 @@ import { createDeferred } from '../../../common/deferred.js';
 import { queueKeys } from '../../../common/recipes/queue.js';
 import { ownerKey } from '../../../common/recipes/partitions.js';
 import { testCluster } from '../../../testing/index.js';
+import { runOneItem } from './contract/worker-rows.js';
 
 type Handle = Pick<Grant, 'token' | 'signal' | 'assertHeld'>;
 
@@ -52,6 +53,11 @@ const recipes: Readonly<Record<string, Recipe>> = {
   'a partition': {
     start: (client, body) => client.partitions('work', { count: 1 }).run(body, options),
     take: (client) => client.kv.delete(ownerKey('work', 0)),
+    retries: true,
+  },
+  'an item': {
+    start: (client, body) => runOneItem(client, body, options),
+    take: (client) => client.kv.delete('work-sets/x/owners/only'),
     retries: true,
   },
   'a feed batch': {

@@ -5,6 +5,7 @@ import { type Client, connect, isLive, isLockLost, put, reportProgress } from '.
 import { silentLogger } from '../../../client/lib/logger.js';
 import { startServer } from '../../../server/index.js';
 import { aborted, errorOf, never, startCluster, waitFor } from '../fixture.js';
+import { runOneItem } from './contract/worker-rows.js';
 
 interface Handle {
   readonly signal: AbortSignal;
@@ -22,6 +23,7 @@ const RECIPES = {
   once: (client, body, options) => client.once('w', body, options),
   lead: (client, body, options) => client.election('w').lead(body, { restart: true, ...options }),
   partitions: (client, body, options) => client.partitions('w', { count: 1 }).run(body, options),
+  workSet: runOneItem,
   feed: (client, body, options) =>
     client.feed('w', { prefix: 'p/' }).consume((batch) => batch.kind === 'synced' && body(batch), options),
   queue: async (client, body, options) => {
@@ -141,6 +143,16 @@ describe.each(['lead', 'partitions', 'feed'] as const)('a stalled callback of %s
     expect(handles).toHaveLength(0);
     await waitFor(cluster, () => handles.length === 1);
   });
+});
+
+it('an item runs again with a new token beside its stalled callback, which is not counted', async () => {
+  const { cluster, a, startFirst, work, countAbandoned } = await setUp();
+  let runs = 0;
+  const { handles } = await startFirst(RECIPES.workSet, (handle) => (++runs === 1 ? never() : work(handle)));
+  await cluster.advance(90_000);
+  const [first, second] = handles.map((handle) => Reflect.get(handle, 'token'));
+  expect([handles.length, a.stats().abandonedCallbacks, countAbandoned(), isLive(a)]).toEqual([2, 0, 0, true]);
+  expect(second).toBeGreaterThan(first);
 });
 
 // Only real timers have an async context.

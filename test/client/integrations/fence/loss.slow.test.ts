@@ -5,6 +5,7 @@ import { fenced, type FencingGrant } from '../../../../client/integrations/fence
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import { startCluster, startWithClients, waitFor } from '../../fixture.js';
+import { runOneItem } from '../../recipes/contract/worker-rows.js';
 
 /** Queues statements as `pg` does. The step `blocked` waits for `unblock`. */
 function fakePool(blocked = 'body', canEnd = true) {
@@ -46,6 +47,7 @@ const HOLDERS: Record<string, Hold> = {
   term: (client, work) => client.election('e').lead(async (term) => void (await work(term))),
   'cron run': (client, work) => client.cron('c', { rule: '* * * * *', timezone: 'UTC' }, work),
   partition: (client, work) => client.partitions('p', { count: 1 }).run(work),
+  item: runOneItem,
   'copy of a lock': (client, work) =>
     client.mutex('m').run((lock) => {
       const copy = { token: lock.token, signal: lock.signal, assertHeld: () => lock.assertHeld() };

@@ -1,9 +1,22 @@
-import type { Client } from '../../../../client/index.js';
+import { type Client, type WorkItem, workSet } from '../../../../client/index.js';
 import { aborted } from '../../fixture.js';
 import { callUntyped, dateSchema, noop, numberSchema, type RecipeRow } from './row.js';
 
 const everySecond = { rule: '* * * * * *', timezone: 'UTC' };
 const queue = (client: Client) => client.queue('x', { value: numberSchema });
+const items = (client: Client) => workSet(client, 'x', { prefix: 'items/', value: numberSchema });
+
+/** Runs a work set with the one item `only`. Several clients can make this call. */
+export async function runOneItem(
+  client: Client,
+  callback: (item: WorkItem<number>) => unknown,
+  options: object = {},
+  name = 'x',
+): Promise<void> {
+  const prefix = `items of ${name}/`;
+  await client.kv.put(`${prefix}only`, '1');
+  await workSet(client, name, { prefix, value: numberSchema }).run(callback, options);
+}
 
 export const workerRows = {
   cron: {
@@ -53,6 +66,16 @@ export const workerRows = {
     create: (client, name, extra) => client.partitions(name, { count: 1, ...extra }),
     calls: {},
     run: (client, callback, options) => client.partitions('x', { count: 1 }).run(callback, options),
+    writeDate: null,
+    subscriptions: {},
+  },
+  workSet: {
+    create: (client, name, extra) => workSet(client, name, { prefix: 'items/', value: numberSchema, ...extra }),
+    calls: {
+      'workSet.status': (client) => (options) => items(client).status('a', options),
+      'workSet.list': (client) => (options) => items(client).list(options),
+    },
+    run: runOneItem,
     writeDate: null,
     subscriptions: {},
   },

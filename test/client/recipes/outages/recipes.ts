@@ -1,10 +1,11 @@
 /** Every recipe with default options, and the rules that it must follow in an outage. */
 import { expect } from 'vitest';
-import { type Client, type Grant, isLockLost, type Term } from '../../../../client/index.js';
+import { type Client, type Grant, isLockLost, type Term, workSet } from '../../../../client/index.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import { NOBODY } from '../../../../server/state/model/caller.js';
 import { aborted } from '../../fixture.js';
 import { leaderOf } from '../../fixture-internals.js';
+import { runOneItem } from '../contract/worker-rows.js';
 import { type Recipe, TTL_MS } from './scenario.js';
 
 type Handle = Pick<Grant, 'token' | 'signal'>;
@@ -15,6 +16,7 @@ type Start<Argument = unknown> = (
 ) => Promise<unknown>;
 
 const value = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
+const SHARED_COUNT = 12;
 const EVERY_5_S = { rule: '*/5 * * * * *', timezone: 'UTC' };
 /** Due 8 s after the cluster's start, which is before the outage. */
 const DAILY = { rule: '8 0 0 * * *', timezone: 'UTC' };
@@ -27,6 +29,8 @@ const batch: Start = (client, name, body) =>
   client.feed(name, { prefix: 'source/' }).consume((one) => (one.kind === 'synced' ? body(one) : undefined));
 const partition: Start = (client, name, body) =>
   client.partitions(name, { count: 1 }).run((one) => body(one).then(() => aborted(one.signal)));
+const item: Start = (client, name, body) =>
+  runOneItem(client, (one) => body(one).then(() => aborted(one.signal)), {}, name);
 
 async function isQueueDone(client: Client, name: string): Promise<boolean> {
   const { ready, active, delayed, dead } = await client.queue(name, { value }).stats();
@@ -127,6 +131,37 @@ function waitsForItself(start: Start): Recipe {
   };
 }
 
+/** Each worker that returns gets its own partitions or items back, and an even share of the rest. */
+function keepsShares(
+  run: (client: Client, body: (index: number, signal: AbortSignal) => Promise<void>) => Promise<void>,
+): Recipe {
+  return async ({ workers, returning, began }) => {
+    const owners = new Map<number, string>();
+    const wrong: string[] = [];
+    let before: ReadonlyMap<number, string> = new Map();
+    void began.then(() => (before = new Map(owners)));
+    for (const { name, client, keep } of workers) {
+      keep(
+        run(client, async (index, signal) => {
+          const former = returning.find((worker) => worker.name === before.get(index))?.name ?? name;
+          if (owners.has(index)) wrong.push(`${index} has two owners`);
+          if (former !== name) wrong.push(`${index} moved from ${former} to ${name}`);
+          owners.set(index, name);
+          await aborted(signal);
+          owners.delete(index);
+        }),
+      );
+    }
+    const shareOf = (map: typeof before, name: string): number =>
+      [...map.values()].filter((one) => one === name).length;
+    return () => {
+      expect(workers.map(({ name }) => shareOf(before, name))).toEqual([4, 4, 4]);
+      expect(wrong).toEqual([]);
+      for (const { name } of returning) expect(shareOf(owners, name)).toBe(SHARED_COUNT / returning.length);
+    };
+  };
+}
+
 export const recipes: Readonly<Record<string, Recipe>> = {
   'a mutex': passesOn('mutex', (client, name, body) => client.mutex(name).run(body)),
   'a Web Lock': passesOn('web', (client, name, body) => client.locks.request(name, body)),
@@ -158,10 +193,12 @@ export const recipes: Readonly<Record<string, Recipe>> = {
   }),
   'a feed batch that times out': survivesTimeout(batch),
   'a partition that times out': survivesTimeout(partition),
+  'an item that times out': survivesTimeout(item),
 
   'a slow job': waitsForItself(job),
   'a slow feed batch': waitsForItself(batch),
   'a slow partition': waitsForItself(partition),
+  'a slow item': waitsForItself(item),
   'a slow cron run': waitsForItself((client, name, body) => client.cron(name, EVERY_5_S, body)),
 
   async 'a shared queue'({ workers, returning, caller, began }) {
@@ -208,32 +245,15 @@ export const recipes: Readonly<Record<string, Recipe>> = {
     return () => expect({ peak, leaders: leaders() }).toEqual({ peak: 1, leaders: 1 });
   },
 
-  async partitions({ workers, returning, began }) {
-    const count = 12;
-    const owners = new Map<number, string>();
-    const wrong: string[] = [];
-    let before: ReadonlyMap<number, string> = new Map();
-    void began.then(() => (before = new Map(owners)));
-    for (const { name, client, keep } of workers) {
-      keep(
-        client.partitions('shared', { count }).run(async ({ index, signal }) => {
-          const former = returning.find((worker) => worker.name === before.get(index))?.name ?? name;
-          if (owners.has(index)) wrong.push(`${index} has two owners`);
-          if (former !== name) wrong.push(`${index} moved from ${former} to ${name}`);
-          owners.set(index, name);
-          await aborted(signal);
-          owners.delete(index);
-        }),
-      );
-    }
-    const shareOf = (map: typeof before, name: string): number =>
-      [...map.values()].filter((one) => one === name).length;
-    return () => {
-      expect(workers.map(({ name }) => shareOf(before, name))).toEqual([4, 4, 4]);
-      expect(wrong).toEqual([]);
-      for (const { name } of returning) expect(shareOf(owners, name)).toBe(count / returning.length);
-    };
-  },
+  partitions: keepsShares((client, body) =>
+    client.partitions('shared', { count: SHARED_COUNT }).run(({ index, signal }) => body(index, signal)),
+  ),
+  'a work set': keepsShares(async (client, body) => {
+    for (let index = 0; index < SHARED_COUNT; index += 1) await client.kv.put(`shared-items/${index}`, '1');
+    await workSet(client, 'shared', { prefix: 'shared-items/', value }).run(({ key, signal }) =>
+      body(Number(key), signal),
+    );
+  }),
 
   async 'a registry'({ workers, returning, caller }) {
     for (const { name, client } of workers) await client.registry('api').register({ address: `${name}:80` });

@@ -1,12 +1,11 @@
-/** A work set blames the item or the worker, whichever is broken. */
+/** A work set blames the item or the worker, whichever is broken. `blame.long.test.ts` has further faults and fleets. */
 import { describe, expect, it } from 'vitest';
-import { isLive } from '../../../../client/index.js';
 import { isNightly } from '../../../harness/seed.js';
 import { countCommands } from '../../fixture-internals.js';
-import { FAULTS, PROGRESS_TIMEOUT, startFleet } from './fleet.js';
+import { startFleet } from './fleet.js';
+import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, MINUTE } from './table.js';
 
 const SEEDS = isNightly ? [1, 2, 3, 4, 5] : [1];
-const MINUTE = 60_000;
 
 describe.each(SEEDS)('300 items on three workers, with seed %i', (seed) => {
   it('have even shares, and only those that must move restart', async () => {
@@ -20,76 +19,25 @@ describe.each(SEEDS)('300 items on three workers, with seed %i', (seed) => {
     expect([await countCommands(cluster, 2 * MINUTE), world.overlaps]).toEqual([0, 0]);
   });
 
-  describe.each(FAULTS)('with the fault %s', (fault) => {
-    it('one broken item restarts no other, and works within a minute of its repair', async () => {
-      const { set, workers, world, working, startsIn, shares, keysOf } = await startFleet(302, {}, seed);
-      // Without the broken item, its worker has two items less than the others.
-      const [broken = ''] = ['a', 'b', 'c'].map(keysOf).find(({ length }) => length === 100) ?? [];
-      world.faultOf = (key) => key === broken && fault;
-      const starts = await startsIn(10 * MINUTE);
-      expect(starts.filter(({ key }) => key !== broken)).toEqual([]);
-      expect(starts.length).toBeLessThanOrEqual(40);
-      expect(new Set(starts.map(({ worker }) => worker)).size).toBe(3);
-      const status = await set.status(broken);
-      expect(status).toMatchObject({ state: 'failing', error: expect.stringMatching(/is broken|progressTimeout/) });
-      expect(status?.failures).toBeGreaterThanOrEqual(starts.length);
-      for (const { client } of Object.values(workers))
-        expect([isLive(client), client.stats().abandonedCallbacks]).toEqual([true, 0]);
-      world.faultOf = () => false;
-      const later = [...(await startsIn(MINUTE))];
-      expect(working.has(broken)).toBe(true);
-      later.push(...(await startsIn(MINUTE)));
-      expect([later.filter(({ key }) => key !== broken), shares()]).toEqual([[], [100, 101, 101]]);
-      expect(await set.status(broken)).toMatchObject({ state: 'running', failures: 0, error: undefined });
-    });
+  const shape = { count: 300, seed };
 
-    it('the items of a broken worker move, and return after its repair', async () => {
-      const { workers, world, working, startsIn, shares, keysOf } = await startFleet(300, {}, seed);
-      const own = new Set(keysOf('a'));
-      world.faultOf = (_, worker) => worker === 'a' && fault;
-      const first = await startsIn(90_000);
-      expect([working.size, keysOf('a')]).toEqual([expect.closeTo(300, -0.5), []]);
-      const further = await startsIn(10 * MINUTE);
-      expect(further.length).toBeLessThanOrEqual(60);
-      expect([...first, ...further].filter(({ key }) => !own.has(key))).toEqual([]);
-      expect(Object.values(workers).map(({ client }) => isLive(client))).toEqual([fault !== 'block', true, true]);
-      world.faultOf = () => false;
-      await startsIn(10 * MINUTE);
-      expect([shares(), isLive(workers.a.client)]).toEqual([[100, 100, 100], true]);
-    });
+  it('keep running beside one that blocks', () => checkBrokenItem(shape, 'block'));
+  it('leave a worker on which all throw, and return after its repair', () => checkBrokenWorkers(shape, 'throw'));
+  it('work again after an outage of their database', () => checkDatabaseOutage(shape, 'throw', 40_000));
+  it('restart once in a rolling deploy beside one that blocks', () => checkDeploy(shape, 'block', false));
+});
 
-    it.each([5_000, 3 * MINUTE])(
-      'all items work within 45 s after an outage of %i ms of their database',
-      async (ms) => {
-        const { workers, world, working, startsIn, shares } = await startFleet(300, {}, seed);
-        world.faultOf = () => fault;
-        await startsIn(ms + 3_000);
-        for (const { client } of Object.values(workers)) expect(isLive(client)).toBe(true);
-        world.faultOf = () => false;
-        // A hung callback notices the repair only by its stall.
-        const worked = new Set(
-          (await startsIn(45_000 + (fault === 'throw' ? 0 : PROGRESS_TIMEOUT / 4))).map(({ key }) => key),
-        );
-        expect(new Set([...worked, ...working.keys()]).size).toBe(300);
-        await startsIn(2 * MINUTE);
-        expect(shares()).toEqual([100, 100, 100]);
-      },
-    );
-  });
+describe('items that have run for long, with a progressTimeout of a minute,', () => {
+  const shape = { count: 32, ageMs: 11 * MINUTE, progressTimeout: MINUTE };
 
-  it.each([true, false])('restart once in a rolling deploy beside a hung item (surge: %s)', async (isSurge) => {
-    const { workers, world, join, startsIn, shares } = await startFleet(300, { rebalanceDelay: MINUTE }, seed);
-    world.faultOf = (key) => key === 't7' && 'block';
-    await startsIn(3 * MINUTE);
-    const starts = await startsIn(3 * MINUTE, async () => {
-      for (const [name, { stop }] of Object.entries(workers)) {
-        const steps = [stop, () => join(`${name}2`)];
-        for (const step of isSurge ? steps.toReversed() : steps) await startsIn(15_000, step);
-      }
-    });
-    const healthy = starts.map(({ key }) => key).filter((key) => key !== 't7');
-    expect([healthy.length, new Set(healthy).size, shares()]).toEqual([299, 299, [99, 100, 100]]);
-  });
+  it('leave a worker on which all block, and return after its repair', () => checkBrokenWorkers(shape, 'block'));
+});
+
+describe('partitions', () => {
+  it('wait for a replacement in a rolling deploy, although the previous one has got a smaller share', () =>
+    checkDeploy({ count: 302, isPartitions: true }, 'hang', false));
+  it('stay with healthy workers beside one on which all block', () =>
+    checkBrokenWorkers({ count: 12, isPartitions: true }, 'block'));
 });
 
 describe('a work set', () => {

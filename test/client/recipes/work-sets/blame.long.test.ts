@@ -1,0 +1,75 @@
+/** The promises of `table.ts` hold for other numbers of items and workers, other timeouts, and slower faults. */
+import { describe, expect, it } from 'vitest';
+import { isLive } from '../../../../client/index.js';
+import { HUNG_ITEMS_MAX } from '../../../../client/recipes/sets/hung-callbacks.js';
+import { FAULTS, startFleet } from './fleet.js';
+import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, MINUTE, type Shape } from './table.js';
+
+const upToAMinute = (index: number): number => (index * 7_919) % MINUTE;
+const SHAPES: Record<string, Partial<Shape>> = {
+  '302 new items': { count: 302, ageMs: 0 },
+  'runs of five minutes': { ageMs: 5 * MINUTE },
+  'a progressTimeout of 2 s': { progressTimeout: 2_000, count: 14 },
+  'a progressTimeout of 60 s': { progressTimeout: MINUTE },
+  'faults that take 30 s': { noticeMsOf: () => 30_000 },
+  'faults that take up to a minute': { noticeMsOf: upToAMinute },
+  'two workers': { workerCount: 2, count: 31 },
+  'ten workers': { workerCount: 10, count: 52 },
+  'two items': { count: 2 },
+  'four items': { count: 4 },
+  'a rebalanceDelay': { rebalanceDelay: MINUTE },
+  'a join': { event: 'join' },
+  'a crash': { event: 'crash' },
+  'a crash and a rebalanceDelay': { event: 'crash', rebalanceDelay: MINUTE },
+};
+const KINDS = [
+  ...FAULTS.map((fault) => ({ noun: 'items', fault })),
+  { noun: 'partitions', fault: 'hang' },
+  { noun: 'partitions', fault: 'block' },
+] as const;
+
+describe.each(KINDS)('$noun with the fault $fault', ({ noun, fault }) => {
+  describe.each(Object.keys(SHAPES))('and %s', (name) => {
+    const isPartitions = noun === 'partitions';
+    const shape = { count: 32, ageMs: 11 * MINUTE, isPartitions, ...SHAPES[name] };
+    it('one broken item', () => checkBrokenItem(shape, fault));
+    it('one broken worker', () => checkBrokenWorkers(shape, fault));
+    if (shape.workerCount !== 2 && shape.event !== 'crash')
+      it('two broken workers', () => checkBrokenWorkers(shape, fault, ['a', 'b']));
+    if (!isPartitions || fault !== 'block')
+      it.each([10_000, 3 * MINUTE])('a database outage of %i ms', (ms) => checkDatabaseOutage(shape, fault, ms));
+    if (shape.event === undefined && shape.rebalanceDelay === undefined)
+      it.each([true, false])('a rolling deploy (surge: %s)', (isSurge) => checkDeploy(shape, fault, isSurge));
+  });
+});
+
+describe.each(FAULTS)('an item with the fault %s', (fault) => {
+  it.each([5_000, MINUTE, 3 * MINUTE])(
+    'after %i ms of each run keeps restarting, and restarts no other',
+    async (ms) => {
+      const { set, world, startsIn } = await startFleet(32, { noticeMsOf: () => ms });
+      await startsIn(11 * MINUTE);
+      world.faultOf = (key) => key === 't1' && fault;
+      const starts = await startsIn(20 * MINUTE);
+      expect(new Set(starts.map(({ key }) => key))).toEqual(new Set(['t1']));
+      expect(starts.length).toBeGreaterThanOrEqual(Math.floor((20 * MINUTE) / (ms + MINUTE)));
+      expect((await set.status('t1'))?.failures).toBeGreaterThanOrEqual(starts.length - 1);
+    },
+  );
+});
+
+it('a worker with too many hung callbacks needs a restart, and still retries the items that have none', async () => {
+  const count = HUNG_ITEMS_MAX / 4;
+  const { workers, world, working, add, startsIn } = await startFleet(count, {
+    workerCount: 1,
+    progressTimeout: 5_000,
+  });
+  world.faultOf = () => 'block';
+  expect((await startsIn(2 * MINUTE)).length).toBeLessThan(HUNG_ITEMS_MAX);
+  expect(isLive(workers.a.client)).toBe(false);
+  world.faultOf = () => 'hang';
+  await startsIn(3_000, () => add(1));
+  world.faultOf = () => false;
+  await startsIn(10_000);
+  expect([...working.keys()]).toEqual([`t${count + 1}`]);
+});

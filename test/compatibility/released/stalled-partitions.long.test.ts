@@ -1,0 +1,48 @@
+/** Runs partition workers of 0.9.0 on virtual time, beside current ones that track the failures of partitions. */
+import { beforeAll, describe, expect, it } from 'vitest';
+import type { connect } from '../../../client/index.js';
+import { startFleet } from '../../client/recipes/work-sets/fleet.js';
+import { needsHistory, releasedSdk } from './old-release.js';
+
+describe.runIf(needsHistory())('partition workers of the current SDK and of 0.9.0', () => {
+  let open: typeof connect;
+  beforeAll(async () => {
+    open = (await releasedSdk('285f7154')).connect;
+  }, 600_000);
+
+  it.each([4, 5, 6, 7])('share %i partitions evenly, although a failure is stored', async (count) => {
+    const fleet = await startFleet(count, { isPartitions: true, workerCount: 2 });
+    const { workers, world, working, join, startsIn, shares, keysOf } = fleet;
+    const [key] = keysOf('a');
+    world.faultOf = (one, worker) => one === key && worker === 'a' && 'hang';
+    await startsIn(22_000);
+    world.faultOf = () => false;
+    await startsIn(1_000, () => join('old', { open }));
+    await startsIn(90_000, workers.b.stop);
+    for (const name of ['old2', 'new', undefined]) {
+      expect([working.size, Math.max(...shares()) - Math.min(...shares()) <= 1]).toEqual([count, true]);
+      expect(await startsIn(30_000)).toEqual([]);
+      if (name !== undefined) await startsIn(2_000, () => join(name, name === 'new' ? {} : { open }));
+    }
+  });
+
+  describe.each(['hang', 'block'] as const)('with the fault %s', (fault) => {
+    it.each(['a', 'old'])('move the partitions of the broken worker %s', async (broken) => {
+      const { world, working, join, startsIn, keysOf } = await startFleet(9, { isPartitions: true, workerCount: 2 });
+      await startsIn(2_000, () => join('old', { open }));
+      world.faultOf = (_, worker) => worker === broken && fault;
+      await startsIn(40_000);
+      expect([working.size, keysOf(broken), world.overlaps]).toEqual([9, [], 0]);
+    });
+
+    it('restart no healthy partition beside a broken one, once the last old worker has left', async () => {
+      const { world, working, join, startsIn } = await startFleet(9, { isPartitions: true, workerCount: 2 });
+      const old = await join('old', { open });
+      world.faultOf = (key) => key === 't2' && fault;
+      await startsIn(90_000);
+      await startsIn(5_000, old.stop);
+      const starts = await startsIn(300_000);
+      expect([starts.filter(({ key }) => key !== 't2'), working.size]).toEqual([[], 8]);
+    });
+  });
+});
