@@ -94,7 +94,7 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
   call.hangs = end === 'hang';
   while (call.hangs && (!world.isCalm || hangsForGood(world, call))) await pause(STEP_MS);
   if (app.isTornDown || (end === 'watch' && !(await isApproved(call)))) return;
-  const runsUntilStopped = uses(service, ['lead', 'partitions']) && !end && !behavior.close;
+  const runsUntilStopped = uses(service, ['lead', 'partitions', 'workSet']) && !end && !behavior.close;
   while (runsUntilStopped && !signals.stopSignal?.aborted) await workFor(STEP_MS);
   checkOwnership(world, call);
   call.isFinished = true;

@@ -1,7 +1,7 @@
 /** Runs programs on clients with deliberate bugs, which the generator must report. */
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../client/index.js';
+import { type Client, workSet } from '../../../client/index.js';
 import { testCluster, type TestProcess } from '../../../testing/index.js';
 import { compare } from './baseline.js';
 import { drawPlan } from './draw.js';
@@ -181,6 +181,27 @@ describe('the checks', () => {
   ])('report %j only for a faulty client', async (checks, bug, plan) => {
     expect(checksOf(await runPlan(correct, plan))).toEqual([]);
     expect(checksOf(await runPlan(productWith(bug), plan))).toEqual(expect.arrayContaining(checks));
+  });
+});
+
+describe('the checks of a work set', () => {
+  const edit = (kind: Fault['kind']): Fault => ({ kind, at: 1_000, ms: 0, target: 0 });
+  const anything = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } };
+  const codec = { encode: () => Buffer.alloc(0), decode: () => 0 };
+
+  it.each<[string, object, Fault]>([
+    ['starts-invalid', { value: anything }, edit('invalidateKey')],
+    ['beside-itself', { stopTimeout: 0 }, edit('putKey')],
+    ['no-progress', { codec }, edit('putKey')],
+    ['no-progress', { maxKeys: 3 }, { ...edit('putKey'), target: 4 }],
+  ])('report %s only for a set with %j', async (check, changes, fault) => {
+    const plan = planOf('workSet', {}, {}, fault);
+    const faulty: Product = {
+      ...correct,
+      workSet: (client, name, options) => workSet(client, name, { ...options, ...changes }),
+    };
+    expect(checksOf(await runPlan(correct, plan))).toEqual([]);
+    expect(checksOf(await runPlan(faulty, plan))).toContain(check);
   });
 });
 

@@ -1,5 +1,6 @@
 /** The rules of the recipe contract that are checked while a program runs. */
 import * as allowed from './exceptions.js';
+import { checkItemStart } from './items.js';
 import { HANDLES, LOCK_RUNS, RECORDED, uses, WORKERS } from './plan.js';
 import { checkReturn } from './stalls.js';
 import {
@@ -39,6 +40,7 @@ export function checkStart(world: World, call: Call): void {
   const isStoppable = !uses(service, HANDLES) && !(service.options.steal && app.state === 'open');
   if ((app.stoppedAt ?? now) < now && isStoppable) report('starts-after-stop');
   checkReturn(world, call);
+  if (service.recipe === 'workSet') checkItemStart(world, call);
   if (!uses(service, RECORDED)) return;
   const earlier = callsFor(service, item);
   if (earlier.some((one) => one.isSuccess && !allowed.mayRepeat(world, one, call))) report('finished-work-repeats');

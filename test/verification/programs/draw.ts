@@ -6,6 +6,7 @@ import {
   type Behavior,
   CLOSERS,
   DISRUPTIONS,
+  EDITS,
   type Fault,
   type FaultKind,
   HANDLES,
@@ -25,6 +26,7 @@ import {
 /** Services share a cluster, whose start and heartbeats would otherwise be most of the cost. */
 const SERVICES = 8;
 const FAULTS_MAX = 4;
+const EDITS_MAX = 8;
 /** The defaults of the client. */
 const CALL_TIMEOUT_MS = 5_000;
 const TTL_MS = 10_000;
@@ -38,26 +40,45 @@ export function drawPlan(seed: number): Plan {
   const members = chance(random, 0.08) ? 3 : 1;
   const processes = pick(random, [1, 2, 2, 2, 3]);
   const faults = chance(random, hasCloser ? 0.3 : 0.8) ? drawOverlappingFaults(random) : drawScatteredFaults(random);
-  return {
+  return withWorkSet({
     seed,
     members,
     processes,
     services: Array.from({ length: SERVICES }, (_, index) => drawService(seed, `s${index}`, hasCloser && index === 0)),
     faults: withBlock(streamOf(seed, 'block'), faults),
+  });
+}
+
+/** Usually adds a work set, and edits of its keys. Without them, the plan is the one that a recorded seed has had. */
+function withWorkSet(plan: Plan): Plan {
+  const { seed, services, faults } = plan;
+  const random = streamOf(seed, 'work set');
+  if (!chance(random, 0.75)) return plan;
+  const endsAt = Math.max(...faults.map(({ at, ms }) => at + ms));
+  const drawEdit = (): Fault => {
+    const at = random.below(pick(random, [5_000, endsAt, endsAt]) + 1);
+    return drawFault(random, [...EDITS, 'putKey', 'putKey', 'deleteKey'], at, 0);
+  };
+  return {
+    ...plan,
+    services: [...services, drawService(seed, `s${SERVICES}`, false, 'workSet')],
+    faults: [...faults, ...Array.from({ length: 1 + random.below(EDITS_MAX) }, drawEdit)],
   };
 }
 
-function drawService(seed: number, name: string, isCloser: boolean): Service {
+function drawService(seed: number, name: string, isCloser: boolean, fixed?: Recipe): Service {
   const random = streamOf(seed, name);
-  const recipe = pick(
-    random,
-    pick<readonly Recipe[]>(random, [
-      [...LOCK_RUNS, ...HANDLES],
-      ['lead', 'lead', 'lead', 'partitions', 'partitions', 'registry'],
-      isCloser ? ['queue'] : RECORDED,
-      [...RECORDED, 'queue'],
-    ]),
-  );
+  const recipe =
+    fixed ??
+    pick(
+      random,
+      pick<readonly Recipe[]>(random, [
+        [...LOCK_RUNS, ...HANDLES],
+        ['lead', 'lead', 'lead', 'partitions', 'partitions', 'registry'],
+        isCloser ? ['queue'] : RECORDED,
+        [...RECORDED, 'queue'],
+      ]),
+    );
   const options: Record<string, unknown> = {};
   for (const option of OPTIONS.filter(({ recipes }) => recipes.includes(recipe))) {
     const value = sometimes(streamOf(seed, `${name} ${option.name}`), option.probability, option.values);

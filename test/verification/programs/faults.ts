@@ -3,7 +3,8 @@ import type { TestMember } from '../../../testing/index.js';
 import { retire } from './app.js';
 import { prepareBlock } from './blocks.js';
 import { queueOf } from './inputs.js';
-import type { Fault } from './plan.js';
+import { editItem } from './items.js';
+import { type Fault, isEdit } from './plan.js';
 import type { App, World } from './world.js';
 
 type Repair = (() => void) | void;
@@ -34,6 +35,7 @@ export async function leasesOf({ operator, product }: World) {
 
 function inject(world: World, fault: Fault): Repair {
   const { cluster, plan } = world;
+  if (isEdit(fault)) return editItem(world, fault);
   world.firstFaultAt = Math.min(world.firstFaultAt, world.now);
   switch (fault.kind) {
     case 'down':
@@ -99,12 +101,14 @@ function leaders({ cluster }: World): readonly TestMember[] {
 }
 
 function steal({ cluster, operator, services }: World): void {
-  cluster.note('the operator takes locks and jobs away');
+  cluster.note('the operator takes locks, jobs and items away');
   for (const service of services) {
     if (service.recipe === 'queue')
       queueOf(operator, service)
         .release(String(service.calls.at(-1)?.item ?? 0))
         .catch(ignore);
+    else if (service.recipe === 'workSet')
+      operator.kv.delete(`work-sets/${service.name}/owners/${service.calls.at(-1)?.item}`).catch(ignore);
     else operator.locks.request(service.name, { steal: true, timeout: 2_000 }, ignore).catch(ignore);
   }
 }

@@ -2,6 +2,7 @@
 import * as allowed from './exceptions.js';
 import { leasesOf } from './faults.js';
 import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
+import { runsCurrentItems } from './items.js';
 import { cronItem, PARTITIONS } from './recipes.js';
 import { hangsForGood } from './stalls.js';
 import { type App, type Call, callsFor, codeOf, isHeld, type ServiceRun, type World } from './world.js';
@@ -13,6 +14,7 @@ const CLOSE_TIMEOUT_MS = 5_000;
 export async function checkRecovery(world: World): Promise<void> {
   const { cluster, operator } = world;
   await cluster.advanceUntil(produce(world));
+  await cluster.advanceUntil(world.edits);
   const stuck = new Set(world.services);
   const stopping = (): ServiceRun[] =>
     world.apps.flatMap((app) => (app.stoppedAt === undefined || app.state === 'killed' ? [] : [...app.pending]));
@@ -83,6 +85,8 @@ async function hasRecovered(world: World, service: ServiceRun): Promise<boolean>
       const owners = service.calls.filter((call) => running.includes(call.app) && isHeld(call));
       return new Set(owners.map(({ item }) => item)).size === PARTITIONS;
     }
+    case 'workSet':
+      return runsCurrentItems(world, service);
     case 'lead':
       return service.calls.some((call) => (call.heldAt ?? 0) > world.calmAt && !hanging.includes(call));
     default:

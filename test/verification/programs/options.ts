@@ -1,6 +1,7 @@
 /** The options that programs pass to recipes, and the releases that have them. */
 import {
   HANDLES,
+  isEdit,
   LOCK_RUNS,
   LONG_GRACE_MS,
   type Plan,
@@ -50,6 +51,7 @@ export const OPTIONS: readonly DrawnOption[] = [
   { name: 'lockDelay', recipes: ['request', 'mutex', 'lead', 'campaign'], probability: 0.15, values: [3_000] },
   { name: 'forceResign', recipes: ['lead'], probability: 0.3, values: [true] },
   { name: 'restart', recipes: ['lead'], probability: 0.4, values: [true], since: '0.8.0' },
+  { name: 'rebalanceDelay', recipes: ['workSet'], probability: 0.3, values: [2_000, 20_000] },
   { name: 'attempts', recipes: ['queue'], probability: 1, values: [1, 3] },
   { name: 'concurrency', recipes: ['queue'], probability: 0.5, values: [3] },
   { name: 'jobTimeout', recipes: ['queue'], probability: 0.2, values: [30_000] },
@@ -59,7 +61,7 @@ export const OPTIONS: readonly DrawnOption[] = [
   { name: 'missed', recipes: ['cron'], probability: 0.3, values: ['skip', { all: 2 }] },
 ];
 
-/** Returns the plan without the options and methods that the release `version` lacks. */
+/** Returns the plan without the recipes, options and methods that the release `version` lacks. */
 export function forRelease(plan: Plan, version: string): Plan {
   const lacks = (since = '0'): boolean => version.localeCompare(since, 'en', { numeric: true }) < 0;
   const services = plan.services.map((service): Service => {
@@ -75,5 +77,10 @@ export function forRelease(plan: Plan, version: string): Plan {
       ),
     };
   });
-  return { ...plan, services };
+  if (!lacks('0.10.0')) return { ...plan, services };
+  return {
+    ...plan,
+    services: services.filter(({ recipe }) => recipe !== 'workSet'),
+    faults: plan.faults.filter((fault) => !isEdit(fault)),
+  };
 }

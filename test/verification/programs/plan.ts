@@ -3,7 +3,7 @@
 export const LOCK_RUNS = ['request', 'mutex', 'cached', 'multi', 'rw', 'semaphore'] as const;
 /** These calls return a lock, so the program runs the callback itself. */
 export const HANDLES = ['acquire', 'campaign'] as const;
-export const WORKERS = ['queue', 'feed', 'partitions'] as const;
+export const WORKERS = ['queue', 'feed', 'partitions', 'workSet'] as const;
 export const RECORDED = ['queue', 'feed', 'once', 'cron'] as const;
 export const WITH_CALLBACK = [...LOCK_RUNS, ...WORKERS, 'lead', 'once', 'cron'] as const;
 export const RECIPES = [...WITH_CALLBACK, ...HANDLES, 'registry'] as const;
@@ -45,6 +45,8 @@ export interface Options {
   readonly timeout?: number;
   readonly jobTimeout?: number;
   readonly progressTimeout?: number;
+  readonly stopTimeout?: number;
+  readonly rebalanceDelay?: number;
   readonly attempts?: number;
   readonly retries?: number;
   readonly steal?: boolean;
@@ -63,15 +65,17 @@ export interface Service {
 export const OUTAGES = ['down', 'quorum', 'path'] as const;
 export const STOPS = ['abort', 'close', 'kill'] as const;
 export const DISRUPTIONS = ['isolate', 'pause', 'steal', 'revoke', 'leaderKill', 'dropReply'] as const;
+/** The writes to the keys of the work sets. `rewriteKey` stores equal bytes. */
+export const EDITS = ['putKey', 'rewriteKey', 'invalidateKey', 'deleteKey'] as const;
 /** A `block` is a pause that starts during a write of a callback, because few requests are pending at any fixed time. */
-export type FaultKind = (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS)[number] | 'block';
+export type FaultKind = (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS | typeof EDITS)[number] | 'block';
 
 export interface Fault {
   readonly kind: FaultKind;
   readonly at: number;
   /** The duration of the fault, or the `timeout` of `close`. */
   readonly ms: number;
-  /** Selects the process or lease, modulo their number. */
+  /** Selects the process, lease or item, modulo their number. */
   readonly target: number;
 }
 
@@ -86,6 +90,10 @@ export interface Plan {
 
 export function uses(service: Pick<Service, 'recipe'>, recipes: readonly Recipe[]): boolean {
   return recipes.includes(service.recipe);
+}
+
+export function isEdit({ kind }: Fault): boolean {
+  return EDITS.some((edit) => edit === kind);
 }
 
 export function hasFault(plan: Plan, ...kinds: readonly FaultKind[]): boolean {

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import type { isLockLost, isQuorateError, put } from '../../../client/index.js';
+import type { isLockLost, isQuorateError, put, workSet } from '../../../client/index.js';
 import type { fenced } from '../../../client/integrations/fence/index.js';
 import type { testCluster } from '../../../testing/index.js';
 
@@ -16,6 +16,8 @@ export interface Product {
   readonly put: typeof put;
   /** Absent before 0.9.0. */
   reportProgress?(handle: object): void;
+  /** Absent before 0.10.0. */
+  readonly workSet?: typeof workSet;
   readonly LeaseDefinition: typeof LeaseDefinition;
 }
 

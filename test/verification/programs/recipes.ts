@@ -2,6 +2,7 @@
 import type { Grant, Mutex, Op } from '../../../client/index.js';
 import { checkOnceResult } from './checks.js';
 import { INPUT_PREFIX, queueOf } from './inputs.js';
+import { workSetOf } from './items.js';
 import type { Recipe } from './plan.js';
 import { withCleanup } from './steps.js';
 import type { App, ServiceRun, Work, World } from './world.js';
@@ -59,6 +60,13 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
       client
         .partitions(name, { count: PARTITIONS })
         .run((partition) => callback(owned(partition, partition.index)), options),
+    workSet(callback) {
+      const { rebalanceDelay: _, ...runOptions } = options;
+      return workSetOf(world, client, service).run(
+        (item) => callback({ ...owned(item, Number(item.key)), value: item.value }),
+        runOptions,
+      );
+    },
     queue: (callback) =>
       queueOf(client, service).process(
         (job) => callback({ ...owned(job, Number(job.id)), commit: commitWith(() => job.ackOp()) }),

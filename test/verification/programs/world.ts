@@ -38,7 +38,7 @@ type Owner = Pick<Grant, 'token' | 'assertHeld'>;
 
 /** The argument of a callback, in one shape for all recipes. */
 export interface Work {
-  /** The job, `once` key, scheduled time, partition or permit. Otherwise 0. */
+  /** The job, `once` key, scheduled time, partition, item or permit. Otherwise 0. */
   readonly item: number;
   /** The argument as the recipe has passed it. */
   readonly handle: object;
@@ -50,6 +50,8 @@ export interface Work {
   };
   /** The keys of a feed's batch. */
   readonly keys?: readonly string[];
+  /** The value of a work set's item. */
+  readonly value?: unknown;
   /** Writes and ends the ownership in one transaction. */
   readonly commit?: (write: Op<unknown>) => Promise<unknown>;
 }
@@ -114,6 +116,10 @@ export class World {
   readonly outside = new AsyncResource('Program');
   /** The number of jobs in each queue, and of keys in each feed. */
   inputs = 0;
+  /** The stored value of each item of the work sets. */
+  readonly itemValues = new Map<number, string>();
+  /** Resolves when all edits of the items so far are stored. */
+  edits: Promise<void> = Promise.resolve();
   /** From this time on, no fault is active, and all callbacks are short and correct. */
   calmAt = Infinity;
   firstFaultAt = Infinity;
