@@ -36,6 +36,7 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.gate.long.test.ts
  * - `<!-- docs: orms -->`: needs an ORM, and runs in fence/orms
  * - `<!-- docs: payouts -->`: is code of examples/payouts, and runs in payouts-example.long.test.ts
+ * - `<!-- docs: connectors -->`: is code of examples/connectors, and runs in the connectors-example tests
  * - `<!-- docs: shows -->`: is not run
  */
 export async function runnableBlocks(

@@ -9,6 +9,7 @@
  *   docs: kubernetes Runs in `npm run test:kubernetes`, under the name that follows.
  *   docs: languages  Runs in other-languages.long.test.ts, under the name that follows.
  *   docs: payouts    Runs in payouts-example.long.test.ts.
+ *   docs: connectors Runs in connectors-example.long.test.ts.
  *   docs: mentions   Is not run, for example because it needs Docker or would start this test again.
  *
  * Before its first `serves` block, a page runs against the local cluster of docs/operations/bootstrap.md.
@@ -122,7 +123,10 @@ function etcdctlPaths(): readonly string[] {
 it('every shell code block in the documentation has a marker that specifies whether and how the tests run it', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
     blocks
-      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'languages', 'payouts', 'mentions'].includes(kind))
+      .filter(
+        ({ kind }) =>
+          ![...executedKinds, 'kubernetes', 'languages', 'payouts', 'connectors', 'mentions'].includes(kind),
+      )
       .map(({ script }) => ({ path, script })),
   );
   expect(unmarked).toEqual([]);

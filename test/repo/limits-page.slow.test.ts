@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { SUBSCRIBERS_MAX, WATCHES_MAX } from '../../client/core/capacity.js';
 import { DURATION_MS_MAX } from '../../common/lock-duration.js';
+import { MIRROR_LIMITS } from '../../client/recipes/data/mirror.js';
 import { optionsSchema } from '../../server/config/config-options.js';
 import { HEAP_FULL, HEAP_GUARANTEED, REQUEST_SHARES, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
 import { LIMITS } from '../../server/node/limits.js';
@@ -158,6 +159,11 @@ const expected: Record<string, () => number[]> = {
   'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],
   'Address and metadata of an instance': () => [constant('recipes/registry', 'RECORD_BYTES_MAX', 'common')],
   'Partitions per name': () => [constant('recipes/sets', 'PARTITIONS_MAX', 'common')],
+  'Items of a work set': () => [MIRROR_LIMITS.maxKeys, MIRROR_LIMITS.maxBytes],
+  'Prefix or address of a work set': () => [constant('recipes/work-sets/work-set', 'TEXT_BYTES_MAX', 'client')],
+  'Hung callbacks per worker of a work set': () => [
+    constant('recipes/sets/hung-callbacks', 'HUNG_ITEMS_MAX', 'client'),
+  ],
   'Size of a job': () => [constant('recipes/queue', 'PAYLOAD_BYTES_MAX', 'common')],
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
   'Concurrency of a queue consumer': () => [constant('recipes/queue/queue', 'CONCURRENCY_MAX', 'client')],

@@ -1,0 +1,19 @@
+/** Start any number of copies: each row of the table `tenants` gets a connector on one of them. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { createClient } from 'quorate';
+import { z } from 'zod';
+import { openPool } from './database.js';
+import { runConnectors } from './service.js';
+
+async function pull(url: string, position: number, signal: AbortSignal): Promise<string[]> {
+  const response = await fetch(`${url}?after=${position}`, { signal });
+  if (!response.ok) throw new Error(`the tenant responded with ${response.status}`);
+  const messages = z.array(z.string()).parse(await response.json());
+  if (messages.length === 0) await sleep(1_000);
+  return messages;
+}
+
+const pool = openPool(); // reads PGHOST and the other variables of PostgreSQL
+const client = createClient(); // reads QUORATE_ENDPOINTS
+for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => void client.close());
+void runConnectors(client, pool, pull).then(() => pool.end());

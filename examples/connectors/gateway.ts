@@ -1,0 +1,38 @@
+/** Answers `GET /DEVICE` on the instance that runs the device's item, whichever instance receives the request. */
+import { once } from 'node:events';
+import type { RequestListener } from 'node:http';
+import { type Client, type WorkItem, workSet } from 'quorate';
+import { z } from 'zod';
+
+/** `address` is the URL at which the other instances reach the returned listener. */
+export function startGateway(client: Client, address: string): RequestListener {
+  const devices = workSet(client, 'devices', { prefix: 'devices/', value: z.string() });
+  const local = new Map<string, WorkItem<string>>();
+
+  async function hold(item: WorkItem<string>): Promise<void> {
+    local.set(item.key, item);
+    if (!item.signal.aborted) await once(item.signal, 'abort');
+    if (local.get(item.key) === item) local.delete(item.key);
+  }
+  void devices.run(hold, { address });
+
+  async function respond(key: string, isForwarded: boolean): Promise<[status: number, body?: string]> {
+    const item = local.get(key);
+    if (item !== undefined) return [200, `${item.value} at ${address}`];
+    if (isForwarded) return [503]; // the item has moved meanwhile
+    const status = await devices.status(key);
+    if (status?.address === undefined) return [status === null ? 404 : 503];
+    const options = { headers: { 'x-forwarded-once': '1' }, signal: AbortSignal.timeout(5_000) };
+    const response = await fetch(`${status.address}/${key}`, options);
+    return [response.status, await response.text()];
+  }
+
+  return ({ url = '', headers }, response) => {
+    const key = /^\/([\w-]+)$/.exec(url)?.[1];
+    if (key === undefined) return void response.writeHead(404).end();
+    respond(key, 'x-forwarded-once' in headers).then(
+      ([status, body]) => response.writeHead(status).end(body),
+      () => response.writeHead(503).end(),
+    );
+  };
+}

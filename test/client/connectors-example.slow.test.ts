@@ -1,0 +1,149 @@
+/** Tests the code of docs/guides/work-sets.md that needs no database. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { Pool } from 'pg';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { type Client, connect, workSet } from '../../client/index.js';
+import { createDeferred } from '../../common/deferred.js';
+import { startGateway } from '../../examples/connectors/gateway.js';
+import { runReports } from '../../examples/connectors/reports.js';
+import { runConnectors } from '../../examples/connectors/service.js';
+import { startServer } from '../../server/index.js';
+import { freePort } from '../harness/ports.js';
+import { never, startCluster } from './fixture.js';
+import { blocksOf } from './integrations/frameworks/programs.js';
+
+const read = (file: string): string =>
+  readFileSync(new URL(`../../examples/connectors/${file}`, import.meta.url), 'utf8');
+/** The examples have the types of the built package, and the clients those of the sources. */
+const asBuilt = (client: Client): never => client as never;
+
+describe('the connectors example', () => {
+  it('has at most 40 lines of coordination code, with its imports and the lines of the program that use the client', () => {
+    const service = read('service.ts').match(/^.+$/gm) ?? [];
+    const app = read('app.ts').match(/^.*client.*$/gim) ?? [];
+    expect(app).toHaveLength(4);
+    expect(service.length + app.length).toBeLessThanOrEqual(40);
+    expect(read('database.ts')).not.toContain("'quorate'");
+  });
+
+  it('is what the guide shows', () => {
+    const [service, app, , gateway, reports] = blocksOf('work-sets', 'connectors');
+    expect(service).toBe(read('service.ts'));
+    expect(read('app.ts')).toContain(app);
+    expect(read('gateway.ts')).toContain(gateway);
+    expect(read('reports.ts')).toContain(reports);
+  });
+
+  it('does not let a former leader overwrite a key with an outdated row', async () => {
+    const cluster = await startCluster({ virtualGlobals: true });
+    const admin = await cluster.connect('admin');
+    const rowsOf = (url: string) => ({ rows: [{ key: 'tenants/acme', json: JSON.stringify({ url, paused: true }) }] });
+    const slowResult = createDeferred<object>();
+    const start = (name: string, query: () => Promise<object>) =>
+      cluster.spawn(name, (client) => runConnectors(asBuilt(client), { query } as unknown as Pool, never));
+    start('a', () => slowResult.promise);
+    await cluster.advance(1_000);
+    start('b', async () => rowsOf('new'));
+    await cluster.advance(35_000);
+    const written = await admin.kv.get('tenants/acme');
+    expect(written?.text()).toContain('new');
+    slowResult.resolve(rowsOf('old'));
+    await cluster.advance(5_000);
+    expect((await admin.kv.get('tenants/acme'))?.modRevision).toBe(written?.modRevision);
+  });
+});
+
+describe('a schedule for each item', () => {
+  const TENANTS = Array.from({ length: 12 }, (_, index) => `t${index}`);
+
+  async function startReports() {
+    const cluster = await startCluster({ startsAt: new Date('2030-01-01T00:00:30Z') });
+    const admin = await cluster.connect('admin');
+    const set = workSet(admin, 'reports', { prefix: 'report-rules/', value: z.unknown() });
+    const runs: string[] = [];
+    const join = async (name: string): Promise<Client> => {
+      const client = await cluster.connect(name);
+      void runReports(asBuilt(client), (tenant) => runs.push(`${tenant} on ${name}`));
+      return client;
+    };
+    const setRule = (tenant: string, rule: string) => admin.kv.put(`report-rules/${tenant}`, JSON.stringify({ rule }));
+    const runsOfNextMinute = async (): Promise<string[]> => {
+      await cluster.advance(60_000);
+      return runs.splice(0).sort();
+    };
+    const owners = async () => (await set.list()).map(({ key, owner }) => `${key} on ${owner}`).sort();
+    const clients = { a: await join('a'), b: await join('b') };
+    for (const tenant of TENANTS) await setRule(tenant, '* * * * *');
+    return { cluster, admin, set, clients, join, setRule, runsOfNextMinute, owners };
+  }
+
+  it("runs once for each time on the item's instance, through a join, a shutdown and a crash", async () => {
+    const { cluster, clients, join, runsOfNextMinute, owners } = await startReports();
+    const changes = [
+      [() => undefined, 6],
+      [() => join('c'), 4],
+      [() => cluster.advanceUntil(clients.a.close()), 6],
+      [() => cluster.kill(clients.b), 0],
+    ] as const;
+    for (const [change, shareOfB] of changes) {
+      await change();
+      const runs = await runsOfNextMinute();
+      expect(runs).toEqual(await owners());
+      expect([runs.length, runs.filter((run) => run.endsWith('b')).length]).toEqual([TENANTS.length, shareOfB]);
+    }
+  });
+
+  it('catches up a run that was due while the item had no live owner', async () => {
+    const { cluster, clients, runsOfNextMinute } = await startReports();
+    await cluster.advance(27_000);
+    cluster.kill(clients.a);
+    expect(await runsOfNextMinute()).toEqual(TENANTS.map((tenant) => `${tenant} on b`).sort());
+  });
+
+  it('follows a changed rule, reports an invalid one, and is removed with its item', async () => {
+    const { admin, set, setRule, runsOfNextMinute } = await startReports();
+    await runsOfNextMinute();
+    await setRule('t0', '0 3 * * *');
+    await setRule('t1', 'never');
+    await admin.kv.delete('report-rules/t2');
+    const tenants = (await runsOfNextMinute()).map((run) => run.split(' ')[0]);
+    expect(new Set(tenants)).toEqual(new Set(TENANTS.slice(3)));
+    expect(await set.status('t1')).toMatchObject({ state: 'failing', error: expect.stringContaining('never') });
+    const rules = new Map((await admin.schedules.list()).map(({ name, rule }) => [name, rule]));
+    expect([rules.get('report/t0'), rules.has('report/t2')]).toEqual(['0 3 * * *', false]);
+  });
+});
+
+it('the gateway forwards a request to the instance of its item', async () => {
+  const member = await startServer({ dataDir: ':memory:' });
+  onTestFinished(() => member.stop());
+  const startInstance = async () => {
+    const [client, port] = [await connect(member), await freePort()];
+    const address = `http://127.0.0.1:${port}`;
+    const server = createServer(startGateway(asBuilt(client), address));
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    onTestFinished(() => client.close().then(() => void server.close()));
+    const get = async (key: string, headers = {}): Promise<string | number> => {
+      const response = await fetch(`${address}/${key}`, { headers });
+      return response.ok ? response.text() : response.status;
+    };
+    return { client, address, get };
+  };
+  const a = await startInstance();
+  await a.client.kv.put('devices/lamp', '"on"');
+  await expect.poll(() => a.get('lamp')).toBe(`on at ${a.address}`);
+  const b = await startInstance();
+  await b.client.kv.put('devices/fan', '"off"');
+  const ownersVia = ({ get }: typeof a) => Promise.all([get('lamp'), get('fan')]);
+  const addresses = async () => (await ownersVia(a)).map((text) => String(text).split(' at ')[1]);
+  await expect.poll(async () => new Set(await addresses())).toEqual(new Set([a.address, b.address]));
+  expect(await ownersVia(b)).toEqual(await ownersVia(a));
+  const forwarded = await Promise.all([a, b].map(({ get }) => get('lamp', { 'x-forwarded-once': '1' })));
+  expect([forwarded.filter((result) => result === 503).length, await b.get('unknown')]).toEqual([1, 404]);
+  await a.client.close();
+  await expect.poll(() => a.get('lamp')).toBe(503);
+  await expect.poll(() => ownersVia(b)).toEqual([`on at ${b.address}`, `off at ${b.address}`]);
+});
