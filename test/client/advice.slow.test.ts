@@ -1,7 +1,7 @@
 /** Tests the warnings and hints for common mistakes, and the logging of the application's errors. */
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { type Client, put } from '../../client/index.js';
+import { type Client, put, workSet } from '../../client/index.js';
 import { createWarningLogger, silentLogger } from '../../client/lib/logger.js';
 import { aborted, errorOf, never, startCluster } from './fixture.js';
 
@@ -33,6 +33,7 @@ describe('a duration that looks like seconds', () => {
     ['stopTimeout', (client, stopTimeout) => client.election('e').lead(() => undefined, { stopTimeout })],
     ['jobTimeout', (client, jobTimeout) => void client.queue('q', { value: ANY }).process(never, { jobTimeout })],
     ['rebalanceDelay', (client, rebalanceDelay) => client.partitions('p', { count: 1, rebalanceDelay })],
+    ['rebalanceDelay', (client, rebalanceDelay) => workSet(client, 'w', { prefix: 'k/', value: ANY, rebalanceDelay })],
   ];
 
   it.each(CALLS)('causes a warning and no error: %s (%#)', async (name, call) => {
@@ -112,6 +113,10 @@ describe("the error of an application's callback", () => {
   it.each<[string, (client: Client) => Promise<unknown>]>([
     ['a queue job', (client) => addJob(client).then(() => client.queue('q', { value: ANY }).process(fail))],
     ['a partition', (client) => client.partitions('p', { count: 1 }).run(fail)],
+    [
+      'an item',
+      (client) => client.kv.put('k', '1').then(() => workSet(client, 'w', { prefix: 'k', value: ANY }).run(fail)),
+    ],
     ['a cron run', (client) => client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, fail)],
     ['a health check', (client) => client.registry('s').register({ address: 'a:1', check: checkOnce() })],
     [

@@ -25,6 +25,8 @@ import {
   type Term,
   type Txn,
   type Watch,
+  type WorkSet,
+  workSet,
 } from '../../client/index.js';
 import { clusterCron } from '../../client/cron-index.js';
 import { silentLogger } from '../../client/lib/logger.js';
@@ -324,6 +326,14 @@ const ofClient: Rows<Client> = {
   close: (client) => () => client.close(),
 };
 
+const workSetOf = (client: Client): WorkSet<unknown> =>
+  workSet(client, fresh(), { prefix: 'scanned/', value: anything });
+const ofWorkSet: Rows<WorkSet<unknown>> = {
+  run: (client) => working((started) => workSetOf(client).run(started)),
+  status: (client) => () => workSetOf(client).status('0'),
+  list: (client) => () => workSetOf(client).list(),
+};
+
 const tables = {
   client: ofClient,
   kv,
@@ -341,6 +351,7 @@ const tables = {
   schedules,
   keyspace,
   watch,
+  workSet: ofWorkSet,
 };
 const rows = Object.entries(tables).flatMap(([subject, table]) =>
   Object.entries(table).flatMap(([method, row]: readonly [string, Row | null]) =>

@@ -9,6 +9,7 @@ import {
   type Logger,
   put,
   type Status,
+  workSet,
 } from '../../client/index.js';
 import type { Clock, Timer } from '../../client/lib/clock.js';
 import type { TestCluster } from '../../testing/index.js';
@@ -88,6 +89,7 @@ const RECIPES: Readonly<Record<string, (client: Client, started: () => void) => 
   queue: (client, started) => client.queue('q', { value: numberSchema }).process(started),
   partitions: (client, started) =>
     client.partitions('p', { count: 1 }).run((partition) => (started(), aborted(partition.stopSignal))),
+  workSet: (client, started) => workSet(client, 'w', { prefix: 'data/', value: numberSchema }).run(started),
   register: (client, started) => client.registry('r').register({ address: 'a:1' }).then(started),
   discover: (client, started) => first(client.registry('r').watch()).then(started),
   feed: (client, started) => client.feed('f', { prefix: 'data/' }).consume(started),
@@ -306,7 +308,9 @@ describe('a client from createClient that finds etcd', () => {
     await addWork();
     const { started, failed } = startRecipes(create({ transport: asEtcd(settings.transport) }));
     await cluster.advance(5_000);
-    expect([...started].toSorted().join()).toBe('barrier,config,discover,latch,mirror,partitions,register,watch');
+    expect([...started].toSorted().join()).toBe(
+      'barrier,config,discover,latch,mirror,partitions,register,watch,workSet',
+    );
     const codes = Object.fromEntries([...failed].map(([name, error]) => [name, (error as { code: string }).code]));
     expect(codes).toEqual({
       lead: 'UNSUPPORTED',

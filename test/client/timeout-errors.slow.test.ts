@@ -8,6 +8,7 @@ import {
   type QuorateError,
   type Revision,
   whenHeld,
+  workSet,
 } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import type { TestCluster } from '../../testing/index.js';
@@ -46,6 +47,8 @@ const CALLS: Record<string, (client: Client) => Promise<unknown>> = {
   'queue.add': (client) => client.queue('q', { value: ANY }).add({ timeout: 3 }, limit),
   'registry.instances': (client) => client.registry('s').instances(limit),
   'schedules.trigger': (client) => client.schedules.trigger('c', limit),
+  'workSet.status': (client) => workSet(client, 'w', { prefix: 'k/', value: ANY }).status('k', limit),
+  'workSet.list': (client) => workSet(client, 'w', { prefix: 'k/', value: ANY }).list(limit),
   'the RPC UserAdd': (client) => client.admin.users.add('u', null, limit),
 };
 

@@ -98,6 +98,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       isReady: [client],
       whenHeld: [lock, CALL],
       reportProgress: [lock],
+      workSet: [client, name, { prefix: 'k', ...TYPED, ...unset('rebalanceDelay stopTimeout maxKeys maxBytes') }],
       isLockLost: [new Error('x')],
       isQuorateError: [new Error('x'), 'FENCED'],
       parseEndpoints: [['m:1']],
@@ -349,6 +350,14 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     create: ({ client, name }) => client.partitions(name, { count: 1 }),
     calls: () => ({ run: [idle, WORKER] }),
   },
+  WorkSet: {
+    create: ({ client, name }) => sdk.workSet(client, name, { prefix: `${name}/`, value }),
+    calls: () => ({
+      run: [idle, { ...WORKER, ...unset('progressTimeout address') }],
+      status: ['k', CALL],
+      list: [CALL],
+    }),
+  },
   Feed: {
     create: ({ client, name }) => client.feed(name, { prefix: 'k' }),
     calls: () => ({ consume: [idle, { ...WORKER, batchSize: undefined }] }),
@@ -468,5 +477,6 @@ export const FIRST_USES: Readonly<Record<string, (result: never, context: Contex
   Ids: (ids: sdk.Ids) => ids.next(),
   RateLimiter: (limiter: sdk.RateLimiter) => limiter.take(),
   Queue: (queue: sdk.Queue<number>) => queue.add(1),
+  WorkSet: (set: sdk.WorkSet<unknown>) => set.list(),
   Keyspace: (keyspace: sdk.Keyspace<number, number, string>) => keyspace.put('k', 1),
 };

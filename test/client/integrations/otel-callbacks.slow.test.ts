@@ -9,7 +9,7 @@ import {
 } from '@opentelemetry/sdk-trace-base';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { type Client, QuorateError } from '../../../client/index.js';
+import { type Client, QuorateError, workSet } from '../../../client/index.js';
 import { campaign } from '../../../client/integrations/nestjs/campaign.js';
 import { instrument } from '../../../client/integrations/otel/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -53,6 +53,12 @@ const RECIPES: readonly Recipe[] = [
     start: (client, callback, limits) => client.partitions('shards', { count: 1 }).run(callback, limits),
   },
   {
+    span: 'run partition',
+    attributes: { 'quorate.name': 'connectors' },
+    start: (client, callback, limits) =>
+      workSet(client, 'connectors', { prefix: 'tenants/', ...NUMBERS }).run(callback, limits),
+  },
+  {
     span: 'run term',
     attributes: {},
     start: (client, callback, limits) => client.election('indexer').lead(callback, { restart: true, ...limits }),
@@ -68,6 +74,7 @@ async function startTraced() {
   const cluster = await startCluster();
   const client = await cluster.connect('app', { logger: silentLogger });
   await client.queue('mail', NUMBERS).add(1);
+  await client.kv.put('tenants/acme', '1');
   onTestFinished(await instrument({ tracerProvider }));
   const startup = tracerProvider.getTracer('test').startSpan('startup');
   const select = (matches: (span: ReadableSpan) => boolean): ReadableSpan[] =>

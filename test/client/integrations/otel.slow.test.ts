@@ -15,7 +15,7 @@ import {
 } from '@opentelemetry/sdk-trace-base';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect, put } from '../../../client/index.js';
+import { type Client, connect, put, workSet } from '../../../client/index.js';
 import { dropChannel } from '../../../client/api/tracing.js';
 import { DroppedCalls } from '../../../client/calls/dropped-calls.js';
 import { loadApi } from '../../../client/integrations/otel/api.js';
@@ -175,6 +175,16 @@ it('OpenTelemetry instrumentation records the number of partitions that a worker
   stopping.abort();
   await running;
   expect(await valuesOf('partitions.owned')).toEqual({ 'quorate.name=mail': 0 });
+});
+
+it('OpenTelemetry instrumentation records the items of a work set as partitions, under a name of their own', async () => {
+  const stopping = new AbortController();
+  await client.kv.put('tenants/acme', '1');
+  const set = workSet(client, 'mail', { prefix: 'tenants/', value: z.number() });
+  const running = set.run(() => undefined, { signal: stopping.signal });
+  await expect.poll(() => valuesOf('partitions.owned')).toMatchObject({ 'quorate.name=work-sets%2Fmail': 1 });
+  stopping.abort();
+  await running;
 });
 
 it('OpenTelemetry instrumentation counts the jobs of a queue by outcome, and records the queue depth', async () => {

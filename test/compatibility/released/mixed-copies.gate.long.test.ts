@@ -8,6 +8,7 @@ import { Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { fastify } from 'fastify';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import { clusterCron } from '../../../client/cron-index.js';
 import * as sdk from '../../../client/index.js';
 import { fastifyQuorate } from '../../../client/integrations/fastify/index.js';
@@ -28,6 +29,7 @@ import { needsHistory, releasedSdk, RELEASES } from './old-release.js';
 const loadBuiltSdk = (): typeof sdk => createRequire(import.meta.url)('../../../dist/cjs/client/index.js');
 /** The gate omits the releases, whose builds take a minute each. */
 const releases = !isGate && needsHistory() ? RELEASES.slice(RELEASES.indexOf('7f2a11ac')) : [];
+const ITEMS = { prefix: 'tenants/', value: z.number() };
 
 describe.each(['this build' as const, ...releases])('a client of %s', (copy) => {
   let other: typeof sdk;
@@ -136,6 +138,20 @@ describe.each(['this build' as const, ...releases])('a client of %s', (copy) => 
     const responses = [await post(), await post(), await post()];
     expect(responses.map(({ statusCode }) => statusCode)).toEqual([200, 200, 429]);
     expect(calls).toBe(1);
+  });
+
+  it.runIf(copy === 'this build')('runs a work set', async () => {
+    const { client, clock } = await start();
+    const items: string[] = [];
+    void sdk.workSet(client, 'connectors', ITEMS).run(({ key }) => items.push(key));
+    await client.kv.put('tenants/acme', '1');
+    await clock.advance(1_000);
+    expect(items).toEqual(['acme']);
+  });
+
+  it.runIf(copy !== 'this build')('is rejected by workSet, which names the release that it needs', async () => {
+    const { client } = await start();
+    expect(() => sdk.workSet(client, 'connectors', ITEMS)).toThrow(/UNSUPPORTED.*0\.10\.0/);
   });
 
   it('is accepted by the functions that take a client or a lock', async () => {
