@@ -20,6 +20,7 @@
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
+ * npm run bench -- work-set [--keys 1000,10000] [--workers 10] [--rounds 5] [--only rocksdb, also classic-level]
  * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
  * npm run bench -- advisory [--seconds 0.5] [--rounds 5] [--warm-up 10]
  * npm run bench -- expiry [--keys 1000000]
@@ -94,6 +95,7 @@ import { startWithTls } from './tls.js';
 import { unaryLoads } from './unary.js';
 import { ROUND_TRIP_MS, runWan } from './wan.js';
 import { measureAudience, runWatch } from './watch.js';
+import { runWorkSet } from './work-set.js';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -230,11 +232,20 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     };
     for (const part of chosen('part', values.part, Object.keys(parts) as (keyof typeof parts)[])) await parts[part]();
   },
+  async 'work-set'() {
+    const settings = { workers: positive('workers', values.workers ?? '10'), rounds: rounds(5), nodeArgs };
+    const systems = chosen('only', values.only ?? 'rocksdb', ENGINES);
+    for (const items of (values.keys ?? '1000,10000').split(',').map((text) => positive('keys', text)))
+      for (const start of startersOf({ systems, baseline: undefined, nodeArgs }))
+        await withContenders([start], async ([one]) =>
+          console.log(`${await runWorkSet(one as Contender, { ...settings, items })}\n`),
+        );
+  },
   expiry: async () => console.log(await runExpiry(positive('keys', values.keys ?? '1000000'), nodeArgs)),
   history: async () => console.log(await runHistory(positive('heap', values.heap ?? '512'), nodeArgs)),
   async crash() {
     const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
-    await withContenders(startersOf({ systems, baseline: undefined, extraArgs: [], nodeArgs }), async (contenders) => {
+    await withContenders(startersOf({ systems, baseline: undefined, nodeArgs }), async (contenders) => {
       for (const contender of contenders) console.log(await crashReport(contender));
     });
   },
