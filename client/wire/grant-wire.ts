@@ -223,13 +223,16 @@ export function grantRelease(
   };
 }
 
-/** Restarts the duration of an expiring lock. The result is the holder's token, or 0 if `owner` does not hold the lock. */
-export function grantExtend(name: Buffer, owner: string, durationMs: number): Request<number> {
+/**
+ * Restarts the duration of an expiring lock. The result is the holder's token, or 0 if `owner` does not hold the lock.
+ * With `token`, the request applies only to that grant, and does not shorten it.
+ */
+export function grantExtend(name: Buffer, owner: string, durationMs: number, token?: number): Request<number> {
   return {
     kind: 'grantAcquire',
     variant: 'grantExtend',
     isWrite: true,
-    body: encoded(GrantExtendRequest, { name, owner, durationMs }),
+    body: encoded(GrantExtendRequest, { name, owner, durationMs, token: token === undefined ? token : BigInt(token) }),
     decode: (reader) => Number(readResponse(GrantAcquireResponse, reader).token),
   };
 }

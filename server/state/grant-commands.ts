@@ -21,8 +21,9 @@ export function applyGrant(store: Store, command: GrantCommand, timeMs: number, 
     case 'grantAcquire':
       return acquire(store, command, timeMs, account);
     case 'grantExtend':
+      return checkOwned(command) ?? extend(store.grants, command, timeMs);
     case 'grantReleaseOwned':
-      return checkOwned(command) ?? changeOwned(store.grants, command, timeMs);
+      return checkOwned(command) ?? releaseOwned(store.grants, command, timeMs);
     case 'grantRelease': {
       const lost = command.isLost && store.grants.find(command.attempt);
       const changes = store.grants.release(command.attempt, command.to, timeMs);
@@ -58,16 +59,18 @@ function needsLease(grants: GrantTable, { durationMs, lease, attempt }: GrantAcq
   return durationMs === undefined || (lease !== 0n && grants.find(attempt) === undefined);
 }
 
-function changeOwned(
-  grants: GrantTable,
-  command: GrantExtendCommand | GrantReleaseOwnedCommand,
-  timeMs: number,
-): Effects | Refusal {
+function extend(grants: GrantTable, command: GrantExtendCommand, timeMs: number): Effects | Refusal {
+  const { token } = command;
   const holder = grants.findOwned(command);
-  if (command.kind === 'grantExtend') {
-    const changes = holder === undefined ? NO_GRANT_CHANGES : grants.extend(holder, command.durationMs, timeMs);
-    return effectsOf(acquireResult(grants, holder), changes);
-  }
+  if (holder === undefined || (token !== undefined && token !== holder.token))
+    return effectsOf(acquireResult(grants, undefined), NO_GRANT_CHANGES);
+  const durationMs = token === undefined ? command.durationMs : Math.max(command.durationMs, holder.durationMs);
+  const changes = grants.extend(holder, durationMs, timeMs);
+  return effectsOf(acquireResult(grants, holder), changes);
+}
+
+function releaseOwned(grants: GrantTable, command: GrantReleaseOwnedCommand, timeMs: number): Effects | Refusal {
+  const holder = grants.findOwned(command);
   const changes = holder === undefined ? NO_GRANT_CHANGES : grants.releaseAll([holder.attempt], timeMs);
   return effectsOf({ kind: 'grantRelease', released: holder !== undefined }, changes);
 }

@@ -4,9 +4,9 @@
  */
 import type { CallOptions } from '../../calls/caller.js';
 import { retryLoop } from '../../calls/retry-loop.js';
-import { momentOf } from '../../core/lease-deadline.js';
 import type { LeaseTerms } from '../../core/lease-terms.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { onAbort } from '../../lib/on-abort.js';
 import { grantExtend, grantRelease, type ReleaseFlags } from '../../wire/grant-wire.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
@@ -23,12 +23,11 @@ import {
 import { ExpiringGrant } from './expiring-grant.js';
 import type { Grant } from './grant.js';
 import { readValues } from './grant-values.js';
-import { LockDuration, remainingMsOf, type Validity } from './lock-duration.js';
+import { LockDuration, remainingMsOf, validityFor } from './lock-duration.js';
 import type { LockDeps } from './own-locks.js';
+import type { RequestedDuration } from './owned-locks.js';
 import { LockLeaseUse } from './release.js';
 
-/** How long the client tries to release a request that it has given up. After that, only its duration ends the lock. */
-const ABANDONED_RELEASE_MS = 60_000;
 /** A call fails after this many grants that had expired before the client could use them. */
 const LATE_GRANTS_MAX = 3;
 
@@ -47,7 +46,17 @@ export class ExpiringAcquire {
     this.#durationMs = expiry.durationMs;
   }
 
-  async run(terms: LeaseTerms): Promise<Grant | null> {
+  run(terms: LeaseTerms): Promise<Grant | null> {
+    const { tasks } = this.#deps;
+    const acquiring = this.#acquire(terms);
+    // `client.close` cancels the call, and must keep the session open until the call has sent its release.
+    const forget = onAbort(this.#call.signal, () => {
+      if (tasks.stopSignal.aborted) tasks.track({}, acquiring).catch(() => undefined);
+    });
+    return acquiring.finally(forget);
+  }
+
+  async #acquire(terms: LeaseTerms): Promise<Grant | null> {
     const deps = this.#deps;
     const { mayWait, spec } = this.#call;
     for (let count = 0; count < LATE_GRANTS_MAX; count += 1) {
@@ -55,6 +64,7 @@ export class ExpiringAcquire {
         ? underSharedLease(deps, { terms, nameCount: spec.names.length, ...this.#left() }, (use) => this.#attempt(use))
         : retryLoop(deps, { retryIf: isLoss, ...this.#left() }, () => this.#attempt(undefined)));
       if (grant !== 'late') return grant;
+      spec.turn?.rejoin();
     }
     const detail = `the duration of ${this.#durationMs} ms had passed ${LATE_GRANTS_MAX} times when the grant arrived`;
     throw new QuorateError('GRANT_LOST', { detail, outcome: 'notApplied' });
@@ -64,13 +74,13 @@ export class ExpiringAcquire {
     const deps = this.#deps;
     const attempt = newAttempt(deps, this.#call);
     const use = leaseUse && new LockLeaseUse(leaseUse, attempt.id);
+    const requested = deps.ownedLocks.follow(attempt.spec.names, this.#owner, this.#durationMs);
     try {
       if (this.#abandoned !== undefined) await this.#release(this.#abandoned, this.#left());
       this.#abandoned = undefined;
-      const sent = momentOf(deps.clock);
       const send = (signal: AbortSignal): Promise<Granted | undefined> => queued(deps, attempt, use?.lease, signal);
       const granted = await (use === undefined ? send(attempt.signal) : underLease(use.lease, attempt.signal, send));
-      const grant = granted === undefined ? null : await this.#take(attempt, granted, sent);
+      const grant = granted === undefined ? null : await this.#take(attempt, granted, requested);
       if (grant === 'late') this.#abandon(attempt, use, undefined);
       else use?.end(true);
       return grant;
@@ -83,11 +93,17 @@ export class ExpiringAcquire {
       // A closing client ends its leases, and no new lease would follow.
       deps.tasks.assertMayStart();
       throw new QuorateError('LEASE_LOST', { detail: 'the lease of the waiting request has ended', cause: error });
+    } finally {
+      requested.end();
     }
   }
 
   /** Returns the handle of a granted request, unless its duration may have passed. */
-  async #take(attempt: Attempt, { response, hasWaited }: Granted, sent: Validity['sent']): Promise<Grant | 'late'> {
+  async #take(
+    attempt: Attempt,
+    { response, hasWaited }: Granted,
+    requested: RequestedDuration,
+  ): Promise<Grant | 'late'> {
     const deps = this.#deps;
     const { spec, options, keys, tracer } = attempt;
     const { token, slots, change, entries } = response;
@@ -95,34 +111,36 @@ export class ExpiringAcquire {
       entries !== undefined || keys.length === 0
         ? { keys, entries: entries ?? [] }
         : await readValues(deps, keys, this.#left());
-    const first = { sent, durationMs: this.#durationMs };
     // The client knows only that the duration has started after its request. An extension gives it a recent start.
-    const isStale = hasWaited || remainingMsOf(first, momentOf(deps.clock)) < this.#durationMs / 2;
-    const validity = isStale ? await this.#restart(token) : first;
-    if (validity === undefined || remainingMsOf(validity, momentOf(deps.clock)) <= 0) return 'late';
+    const isStale = hasWaited || remainingMsOf(deps.clock, requested.validity) < this.#durationMs / 2;
+    const isHeld = !isStale || (await this.#restart(token, requested));
+    if (!isHeld || remainingMsOf(deps.clock, requested.validity) === 0) return 'late';
     attempt.checkToken(token);
     const { names } = spec;
-    const duration = new LockDuration(deps, validity);
-    deps.ownedLocks.add(names, this.#owner, { token, duration });
+    const duration = new LockDuration(deps, requested.validity);
+    deps.ownedLocks.add(this.#owner, { names, token, duration });
     const held = { deps, names, attempt: attempt.id, token, slots, change, values, tracer, owner: this.#owner };
     const delay = { lockDelay: options.lockDelay ?? 0, startsLater: STARTS_LATER in options };
     return new ExpiringGrant({ ...held, ...delay }, duration);
   }
 
-  /** Restarts the duration. Returns undefined if the holder with `token` no longer has the lock. */
-  async #restart(token: number): Promise<Validity | undefined> {
+  /** Restarts the duration. Returns false if the holder with `token` no longer has the lock. */
+  async #restart(token: number, requested: RequestedDuration): Promise<boolean> {
     const { caller, clock } = this.#deps;
-    const request = grantExtend(this.#call.spec.names[0] as Buffer, this.#owner, this.#durationMs);
+    const request = grantExtend(this.#call.spec.names[0] as Buffer, this.#owner, this.#durationMs, token);
     return withRetries(this.#deps, { ...this.#left(), retryIf: isUnavailableOrBusy }, async (options) => {
-      const sent = momentOf(clock);
-      return (await caller.call(request, options)) === token ? { sent, durationMs: this.#durationMs } : undefined;
+      requested.validity = validityFor(clock, this.#durationMs);
+      return (await caller.call(request, options)) === token;
     });
   }
 
-  /** Releases a request in the background. If that fails, the lease is retired, which removes a request that still waits. */
+  /**
+   * Releases a request in the background, through an outage of any length. After a permanent error, the lease is retired,
+   * which removes a request that still waits.
+   */
   #abandon({ id }: Attempt, use: LeaseUse | undefined, flags: ReleaseFlags | undefined): void {
     this.#abandoned = id;
-    this.#release(id, { timeout: ABANDONED_RELEASE_MS }, flags).then(
+    this.#release(id, {}, flags).then(
       () => use?.end(true),
       () => use?.end(false),
     );

@@ -2,15 +2,15 @@
 import { Lease, type LeaseArgs } from '../../api/lease.js';
 import type { HeldLease } from '../../calls/stream/kept-lease.js';
 import { leaseIdFrom, type Revision } from '../../core/ids.js';
-import { CLOCK_DRIFT, type Moment, momentOf } from '../../core/lease-deadline.js';
-import type { Timer } from '../../lib/clock.js';
+import { CLOCK_DRIFT, type Moment } from '../../core/lease-deadline.js';
+import type { Clock, Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 
 export type DurationDeps = Omit<LeaseArgs['deps'], 'leaseKeeper'>;
 
-/** A duration that the cluster has started at some time after `sent`. */
-export interface Validity {
-  readonly sent: Moment;
+/** The moment until which a lock certainly lasts. The wall clock covers a suspend, which stops the monotonic clock. */
+export interface Validity extends Moment {
+  /** The requested duration, for messages. */
   readonly durationMs: number;
 }
 
@@ -18,9 +18,18 @@ const NO_LEASE = leaseIdFrom(0n);
 const NO_KEEPER = { verify: () => undefined, release: () => undefined };
 const NO_REVOKER = { revoke: () => Promise.resolve(), giveUp: () => Promise.resolve() };
 
-/** Returns how much of a duration certainly remains. The wall clock covers a suspend, which stops the monotonic clock. */
-export function remainingMsOf({ sent, durationMs }: Validity, at: Moment): number {
-  return durationMs * (1 - CLOCK_DRIFT) - Math.max(at.now - sent.now, at.wall - sent.wall);
+/** Returns the validity of a duration that the cluster starts after this call. */
+export function validityFor(clock: Clock, durationMs: number): Validity {
+  const certainMs = durationMs * (1 - CLOCK_DRIFT);
+  return { now: clock.now() + certainMs, wall: clock.wallTime() + certainMs, durationMs };
+}
+
+export function remainingMsOf(clock: Clock, { now, wall }: Validity): number {
+  return Math.max(0, Math.min(now - clock.now(), wall - clock.wallTime()));
+}
+
+export function earlierOf(a: Validity, b: Validity): Validity {
+  return { ...(a.now <= b.now ? a : b), wall: Math.min(a.wall, b.wall) };
 }
 
 export class LockDuration implements HeldLease {
@@ -34,8 +43,6 @@ export class LockDuration implements HeldLease {
   hasExpired = false;
   readonly #deps: DurationDeps;
   #validity: Validity;
-  /** The extension that was sent last. The cluster applies extensions in that order. */
-  #lastSent: Validity | undefined;
   #timer: Timer | undefined;
 
   constructor(deps: DurationDeps, validity: Validity) {
@@ -54,7 +61,7 @@ export class LockDuration implements HeldLease {
   }
 
   get remainingMs(): number {
-    return Math.max(0, remainingMsOf(this.#validity, momentOf(this.#deps.clock)));
+    return remainingMsOf(this.#deps.clock, this.#validity);
   }
 
   /** Reading the state ends the lease after its deadline, even if a blocked event loop has delayed the timer. */
@@ -66,13 +73,12 @@ export class LockDuration implements HeldLease {
 
   /** Records an extension that is about to be sent. It can be shorter than the remaining time. */
   extending(extension: Validity): void {
-    this.#lastSent = extension;
-    if (remainingMsOf(extension, extension.sent) < this.remainingMs) this.#set(extension);
+    this.#set(earlierOf(this.#validity, extension));
   }
 
-  /** Records that the cluster has applied an extension. A lock that has expired in the client stays lost. */
-  extended(extension: Validity): void {
-    if (extension === this.#lastSent && this.lease.state === 'held') this.#set(extension);
+  /** Records the validity that the cluster has confirmed. A lock that has expired in the client stays lost. */
+  extended(validity: Validity): void {
+    if (validity.now >= this.#validity.now && this.lease.state === 'held') this.#set(validity);
   }
 
   #set(validity: Validity): void {

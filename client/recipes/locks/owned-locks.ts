@@ -1,13 +1,12 @@
 /** Extends and releases expiring locks by their owner ID, and keeps this client's handles of those locks in step. */
 import type { CallOptions } from '../../calls/caller.js';
 import { checkObject } from '../../core/argument-types.js';
-import { momentOf } from '../../core/lease-deadline.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy, rejectAll } from '../../core/option-names.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { grantExtend, grantReleaseOwned } from '../../wire/grant-wire.js';
 import type { EventDeps } from './await-event.js';
 import { checkOwner, durationOf } from './expiry-options.js';
-import type { LockDuration } from './lock-duration.js';
+import { earlierOf, type LockDuration, type Validity, validityFor } from './lock-duration.js';
 import { throwAsUnsupported } from './unsupported-mode.js';
 
 /** Options of `releaseLock`. */
@@ -23,21 +22,45 @@ export interface ExtendLockOptions extends ReleaseLockOptions {
 }
 
 interface Handle {
+  readonly names: readonly Buffer[];
   readonly token: number;
   readonly duration: LockDuration;
+}
+
+/** A duration that a request in flight has asked for. The cluster applies the client's later requests after it. */
+export interface RequestedDuration {
+  /** The validity if the request succeeds. Each later extension or release of this client can shorten it. */
+  validity: Validity;
+  end(): void;
 }
 
 export class OwnedLocks {
   readonly #deps: Pick<EventDeps, 'caller' | 'clock'> & OptionPolicy;
   /** The handles that have not ended, by lock name and owner. The cluster's limit on expiring locks bounds them. */
   readonly #handles = new Map<string, Handle>();
+  /** The durations of the pending calls, by lock name and owner. */
+  readonly #requested = new Map<string, Set<RequestedDuration>>();
 
   constructor(deps: Pick<EventDeps, 'caller' | 'clock'> & OptionPolicy) {
     this.#deps = deps;
   }
 
-  add(names: readonly Buffer[], owner: string, handle: Handle): void {
+  /** Starts to follow a duration, before its request is sent. The caller must call `end`. */
+  follow(names: readonly Buffer[], owner: string, durationMs: number): RequestedDuration {
     const keys = names.map((name) => keyOf(name, owner));
+    const end = (): void => {
+      for (const key of keys) {
+        this.#requested.get(key)?.delete(requested);
+        if (this.#requested.get(key)?.size === 0) this.#requested.delete(key);
+      }
+    };
+    const requested = { validity: validityFor(this.#deps.clock, durationMs), end };
+    for (const key of keys) this.#requested.set(key, (this.#requested.get(key) ?? new Set()).add(requested));
+    return requested;
+  }
+
+  add(owner: string, handle: Handle): void {
+    const keys = handle.names.map((name) => keyOf(name, owner));
     for (const key of keys) this.#handles.set(key, handle);
     onAbort(handle.duration.lease.signal, () => {
       for (const key of keys) if (this.#handles.get(key) === handle) this.#handles.delete(key);
@@ -45,19 +68,25 @@ export class OwnedLocks {
   }
 
   async extend(name: Buffer, settings: ExtendLockOptions): Promise<boolean> {
-    const { caller, clock } = this.#deps;
     checkObject('extendLock takes options such as { owner, duration }', settings);
     const { owner, duration, ...options } = settings;
     checkOptions(this.#deps, 'extendLock', settings, { owner: true, duration: true, ...CALL_OPTIONS }, rejectAll);
     checkOwner(owner);
-    const extension = { sent: momentOf(clock), durationMs: durationOf(this.#deps, duration) };
-    const handle = this.#handles.get(keyOf(name, owner));
-    handle?.duration.extending(extension);
-    const request = grantExtend(name, owner, extension.durationMs);
-    const token = await caller.call(request, options).catch(throwAsUnsupported('duration'));
-    if (token === handle?.token) handle.duration.extended(extension);
-    else handle?.duration.lease.end('it was removed in the cluster');
-    return token > 0;
+    const durationMs = durationOf(this.#deps, duration);
+    const key = keyOf(name, owner);
+    const handle = this.#handles.get(key);
+    const requested = this.follow(handle?.names ?? [name], owner, durationMs);
+    try {
+      this.#shortenRequested(key, requested.validity);
+      handle?.duration.extending(requested.validity);
+      const request = grantExtend(name, owner, durationMs);
+      const token = await this.#deps.caller.call(request, options).catch(throwAsUnsupported('duration'));
+      if (token === handle?.token) handle.duration.extended(requested.validity);
+      else handle?.duration.lease.end('it was removed in the cluster');
+      return token > 0;
+    } finally {
+      requested.end();
+    }
   }
 
   async release(name: Buffer, settings: ReleaseLockOptions): Promise<boolean> {
@@ -66,8 +95,15 @@ export class OwnedLocks {
     checkOptions(this.#deps, 'releaseLock', settings, { owner: true, ...CALL_OPTIONS }, rejectAll);
     checkOwner(owner);
     // The next holder can start before the response arrives.
-    this.#handles.get(keyOf(name, owner))?.duration.lease.end('releaseLock was called');
+    const key = keyOf(name, owner);
+    this.#shortenRequested(key, validityFor(this.#deps.clock, 0));
+    this.#handles.get(key)?.duration.lease.end('releaseLock was called');
     return this.#deps.caller.call(grantReleaseOwned(name, owner), options).catch(throwAsUnsupported('duration'));
+  }
+
+  #shortenRequested(key: string, validity: Validity): void {
+    for (const requested of this.#requested.get(key) ?? [])
+      requested.validity = earlierOf(requested.validity, validity);
   }
 }
 

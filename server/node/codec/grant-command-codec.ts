@@ -27,7 +27,8 @@ export function grantCommandToWire(command: GrantCommand): WireGrantCommand {
     }
     case 'grantExtend': {
       const { name, owner, durationMs } = command;
-      return { $case: 'grantExtend', value: { name: bytesFrom(name), owner, durationMs } };
+      const token = command.token === undefined ? undefined : BigInt(command.token);
+      return { $case: 'grantExtend', value: { name: bytesFrom(name), owner, durationMs, token } };
     }
     case 'grantReleaseOwned':
       return { $case: 'grantReleaseOwned', value: { name: bytesFrom(command.name), owner: command.owner } };
@@ -56,8 +57,11 @@ export function grantCommandFromWire(command: WireGrantCommand): GrantCommand {
       const { attempt, token, value } = command.value;
       return { kind: 'grantProclaim', attempt, token: safeInteger(token), value: byteStringFrom(value) };
     }
-    case 'grantExtend':
-      return { kind: 'grantExtend', ...command.value, name: byteStringFrom(command.value.name) };
+    case 'grantExtend': {
+      const { name, owner, durationMs, token } = command.value;
+      const extend = { kind: 'grantExtend', name: byteStringFrom(name), owner, durationMs } as const;
+      return token === undefined ? extend : { ...extend, token: safeInteger(token) };
+    }
     case 'grantReleaseOwned':
       return { kind: 'grantReleaseOwned', ...command.value, name: byteStringFrom(command.value.name) };
     default:

@@ -69,10 +69,10 @@ export function releaseFrom({ attempt, to, lost, canceled }: GrantReleaseRequest
   };
 }
 
-export function extendFrom({ name, owner, durationMs }: GrantExtendRequest): GrantExtendCommand {
+export function extendFrom({ name, owner, durationMs, token }: GrantExtendRequest): GrantExtendCommand {
   const command = { kind: 'grantExtend', name: byteStringFrom(name), owner, durationMs } as const;
   throwIfRefused(checkOwned(command));
-  return command;
+  return token === undefined ? command : { ...command, token: tokenFrom(token) };
 }
 
 export function releaseOwnedFrom({ name, owner }: GrantReleaseOwnedRequest): GrantReleaseOwnedCommand {

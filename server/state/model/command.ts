@@ -293,6 +293,8 @@ export interface OwnedLock {
 export interface GrantExtendCommand extends OwnedLock {
   readonly kind: 'grantExtend';
   readonly durationMs: number;
+  /** If set, only the holder with this fencing token is extended, and its duration is not shortened. */
+  readonly token?: number;
 }
 
 /** Releases an expiring lock. Its result is that of a release. */

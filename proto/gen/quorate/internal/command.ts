@@ -721,6 +721,8 @@ export interface GrantExtendCommand {
   owner: string;
   /** The new duration. */
   durationMs: number;
+  /** If set, only the holder with this fencing token is extended, and its duration is not shortened. */
+  token?: bigint | undefined;
 }
 
 /** Releases an expiring lock, if `owner` holds it. */
@@ -4632,7 +4634,7 @@ export const GrantProclaimCommand: MessageFns<GrantProclaimCommand> = {
 };
 
 function createBaseGrantExtendCommand(): GrantExtendCommand {
-  return { name: Buffer.alloc(0), owner: "", durationMs: 0 };
+  return { name: Buffer.alloc(0), owner: "", durationMs: 0, token: undefined };
 }
 
 export const GrantExtendCommand: MessageFns<GrantExtendCommand> = {
@@ -4645,6 +4647,12 @@ export const GrantExtendCommand: MessageFns<GrantExtendCommand> = {
     }
     if (message.durationMs !== 0) {
       writer.uint32(24).uint32(message.durationMs);
+    }
+    if (message.token !== undefined) {
+      if (BigInt.asUintN(64, message.token) !== message.token) {
+        throw new globalThis.Error("value provided for field message.token of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.token);
     }
     return writer;
   },
@@ -4686,6 +4694,14 @@ export const GrantExtendCommand: MessageFns<GrantExtendCommand> = {
             message.durationMs = reader.uint32();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.token = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4706,6 +4722,7 @@ export const GrantExtendCommand: MessageFns<GrantExtendCommand> = {
     message.name = object.name ?? Buffer.alloc(0);
     message.owner = object.owner ?? "";
     message.durationMs = object.durationMs ?? 0;
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : undefined;
     return message;
   },
 };

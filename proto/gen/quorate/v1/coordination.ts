@@ -321,6 +321,11 @@ export interface GrantExtendRequest {
   owner: string;
   /** How long the lock lasts from now on, from 1 ms to 7 days. It may be less than the remaining time. */
   durationMs: number;
+  /**
+   * If set, only the holder with this fencing token is extended, and by at least its current duration. A client that has
+   * waited for the lock can thus learn a recent start of the duration, without ending any lock early.
+   */
+  token?: bigint | undefined;
 }
 
 /** Releases an expiring lock by its owner ID. The holder of several locks releases all of them. */
@@ -1556,7 +1561,7 @@ export const GrantReleaseResponse: MessageFns<GrantReleaseResponse> = {
 };
 
 function createBaseGrantExtendRequest(): GrantExtendRequest {
-  return { name: Buffer.alloc(0), owner: "", durationMs: 0 };
+  return { name: Buffer.alloc(0), owner: "", durationMs: 0, token: undefined };
 }
 
 export const GrantExtendRequest: MessageFns<GrantExtendRequest> = {
@@ -1569,6 +1574,12 @@ export const GrantExtendRequest: MessageFns<GrantExtendRequest> = {
     }
     if (message.durationMs !== 0) {
       writer.uint32(24).uint32(message.durationMs);
+    }
+    if (message.token !== undefined) {
+      if (BigInt.asUintN(64, message.token) !== message.token) {
+        throw new globalThis.Error("value provided for field message.token of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.token);
     }
     return writer;
   },
@@ -1610,6 +1621,14 @@ export const GrantExtendRequest: MessageFns<GrantExtendRequest> = {
             message.durationMs = reader.uint32();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.token = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1630,6 +1649,7 @@ export const GrantExtendRequest: MessageFns<GrantExtendRequest> = {
     message.name = object.name ?? Buffer.alloc(0);
     message.owner = object.owner ?? "";
     message.durationMs = object.durationMs ?? 0;
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : undefined;
     return message;
   },
 };

@@ -170,6 +170,32 @@ describe('the handle', () => {
     expect((await takeOver(lock)).wasValid).toBe(false);
   });
 
+  it('follows extensions that always overlap', async () => {
+    const lock = await client.mutex('a').acquire({ duration: 100, owner });
+    const extend = () => extendLock(client, 'a', { owner, duration: 100 });
+    const endAt = cluster.now + 150;
+    const keepExtending = async () => {
+      while (cluster.now < endAt) await extend();
+    };
+    await cluster.advanceUntil(
+      Promise.all([keepExtending(), sleep(1).then(keepExtending), sleep(2).then(keepExtending)]),
+    );
+    expect(lock.state).toBe('held');
+  });
+
+  it.each([
+    ['a release', () => releaseLock(client, 'b', { owner })],
+    ['a shorter extension', () => extendLock(client, 'b', { owner, duration: 50 })],
+  ])('allows for %s that its client has sent before the grant arrived', async (_, change) => {
+    const acquiring = client.multiLock(['a', 'b']).tryAcquire({ duration: 30_000, owner });
+    await advanceExactly(cluster, 0.1);
+    const changing = change();
+    const lock = await cluster.advanceUntil(acquiring);
+    const { remainingMs } = lock ?? expect.unreachable();
+    expect(await changing).toBe(true);
+    expect((await takeOver()).ms).toBeGreaterThan(remainingMs - 20);
+  });
+
   it('reports a release by another client', async () => {
     const lock = await client.mutex('a').acquire({ duration: 30_000, owner });
     await releaseLock(rival, 'a', { owner });
@@ -222,9 +248,51 @@ describe('a request for an expiring lock', () => {
     expect((await takeOver()).ms).toBeLessThan(10_000);
   });
 
-  it('fails if its duration is shorter than a round trip', async () => {
-    expect(await resultOf(client.mutex('a').tryAcquire({ duration: 0.5 }))).toEqual(withCode('GRANT_LOST', '1 ms'));
+  it('is released after a long outage', async () => {
+    cluster.dropNextReply(client, { isolateFor: 120_000 });
+    const trying = client.mutex('a').tryAcquire({ duration: 600_000, timeout: 1_000 });
+    expect([await resultOf(trying), isHeld()]).toEqual([withCode('DEADLINE_EXCEEDED'), true]);
+    expect((await takeOver()).ms).toBeLessThan(180_000);
   });
+
+  it.each([0, 1, 2, 4, 8])('is released if its client closes %d ms into the handover', async (ms) => {
+    const first = await rival.mutex('a').acquire({ duration: 600_000 });
+    const calls = [client.mutex('a').acquire({ duration: 600_000 })];
+    await cluster.advance(100);
+    calls.push(client.mutex('b').acquire({ duration: 600_000 }));
+    const results = Promise.allSettled([...calls, first.release()]);
+    await advanceExactly(cluster, ms);
+    await cluster.advanceUntil(client.close());
+    const [a, b] = await cluster.advanceUntil(results);
+    await cluster.advance(100);
+    expect([isHeld('a'), isHeld('b')]).toEqual([a?.status === 'fulfilled', b?.status === 'fulfilled']);
+  });
+
+  it('does not shorten the next lock of its owner if its own grant has expired on the way', async () => {
+    cluster.dropNextReply(client, { isolateFor: 3_000 });
+    const trying = client.mutex('a').tryAcquire({ duration: 500, owner });
+    await advanceExactly(cluster, 1_000);
+    await rival.mutex('a').acquire({ duration: 60_000, owner });
+    expect(await resultOf(trying)).toBeNull();
+    expect((await takeOver()).ms).toBeGreaterThan(50_000);
+  });
+
+  it('does not undo an extension that has overtaken its grant', async () => {
+    cluster.dropNextReply(client, { isolateFor: 3_000 });
+    const trying = client.mutex('a').tryAcquire({ duration: 4_000, owner });
+    await advanceExactly(cluster, 1_000);
+    expect(await extendLock(rival, 'a', { owner, duration: 60_000 })).toBe(true);
+    expect(await resultOf(trying)).toMatchObject({ state: 'held' });
+    expect((await takeOver()).ms).toBeGreaterThan(50_000);
+  });
+
+  it.each([false, true])(
+    'fails if its duration is below a round trip (waitForOwnLocks: %s)',
+    async (waitForOwnLocks) => {
+      const hasty = await cluster.connect('hasty', { waitForOwnLocks });
+      expect(await resultOf(hasty.mutex('a').tryAcquire({ duration: 0.5 }))).toEqual(withCode('GRANT_LOST', '1 ms'));
+    },
+  );
 });
 
 describe('the options', () => {

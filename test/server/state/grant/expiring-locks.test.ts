@@ -55,6 +55,16 @@ describe('an expiring lock', () => {
     expect(holder()).toBeUndefined();
   });
 
+  it('is extended with a token only for that grant, and then never shortened', () => {
+    const { apply, advanceTo, holder } = start();
+    apply(tryLock('a'));
+    expect(apply({ ...extend('a', 9), token: 2 })).toMatchObject({ outcome: { result: { token: 0 } }, writes: [] });
+    advanceTo(0, 0, 400);
+    expect(apply({ ...extend('a', 9), token: 1 }).outcome).toMatchObject({ result: { token: 1 } });
+    advanceTo(400, 400, 900);
+    expect(holder()).toBe('a');
+  });
+
   it('ends with its lease only while it waits', () => {
     const { state, apply, holder } = start();
     apply(tryLock('a'));
