@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import type { ConfState, Entry, Message, SnapshotMeta } from '../../../server/raft/types.js';
 import type { Command, Compare, RangeQuery, Stamp, TxnCommand, TxnOp } from '../../../server/state/model/command.js';
+import type { AcquireRequest, GrantEntry } from '../../../server/state/model/grant-entry.js';
 
 const byteString = fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
 const safe = fc.oneof(fc.nat(1000), fc.maxSafeNat());
@@ -66,6 +67,56 @@ const { txn } = fc.letrec<{ txn: TxnCommand; op: TxnOp }>((tie) => ({
   }),
 }));
 
+const text = fc.string({ unit: 'grapheme' });
+const uint32 = fc.nat(0xffff_fff0);
+
+const acquireRequest: fc.Arbitrary<AcquireRequest> = fc.record({
+  attempt: text,
+  names: fc.array(byteString, { maxLength: 3 }),
+  owner: text,
+  lease,
+  mode: fc.constantFrom('exclusive', 'shared'),
+  weight: uint32,
+  capacity: uint32,
+  priority: fc.integer(),
+  lockDelayMs: uint32,
+  tokens: fc.integer({ min: 1, max: 256 }),
+  metadata: byteString,
+  value: byteString,
+});
+const expiringRequest = fc.tuple(acquireRequest, uint32).map(([request, durationMs]) => ({ ...request, durationMs }));
+const owned = { name: byteString, owner: text };
+const extension = { kind: fc.constant('grantExtend' as const), ...owned, durationMs: uint32 };
+
+/** The lock commands that need no expiring locks. */
+export const grantCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc
+    .tuple(acquireRequest, fc.boolean())
+    .map(([request, mayWait]) => ({ kind: 'grantAcquire' as const, ...request, mayWait })),
+  fc.record({ kind: fc.constant('grantRelease' as const), attempt: text, to: text }),
+  fc.record({ kind: fc.constant('grantForce' as const), name: byteString, token: safe }),
+  fc.record({ kind: fc.constant('grantProclaim' as const), attempt: text, token: safe, value: byteString }),
+);
+
+export const grantEntry: fc.Arbitrary<GrantEntry> = fc
+  .tuple(
+    acquireRequest,
+    fc.record({
+      place: safe,
+      isFirst: fc.boolean(),
+      cameMs: safe,
+      grantedMs: safe,
+      token: safe,
+      slots: fc.array(uint32, { maxLength: 3 }),
+      barsUntilMs: safe,
+    }),
+  )
+  .map(([request, state]) => ({ ...request, ...state }));
+
+export const expiringEntry: fc.Arbitrary<GrantEntry> = fc
+  .tuple(grantEntry, fc.record({ durationMs: uint32, expiresAtMs: safe, account: fc.oneof(text, safe) }))
+  .map(([entry, expiry]) => ({ ...entry, ...expiry }));
+
 export const command: fc.Arbitrary<Command> = fc.oneof(
   fc.tuple(put, fc.constantFrom('records' as const, 'data' as const)).map(([one, reserve]) => ({ ...one, reserve })),
   put,
@@ -97,6 +148,13 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('clusterTime' as const), term: safe, ms: safe }),
   fc.record({ kind: fc.constant('void' as const) }),
+  grantCommand,
+  fc
+    .tuple(expiringRequest, fc.boolean())
+    .map(([request, mayWait]) => ({ kind: 'grantAcquire' as const, ...request, mayWait })),
+  fc.record(extension),
+  fc.record({ ...extension, token: safe }),
+  fc.record({ kind: fc.constant('grantReleaseOwned' as const), ...owned }),
   fc.record({
     kind: fc.constant('changeAlarm' as const),
     change: fc.constantFrom('raise' as const, 'clear' as const),

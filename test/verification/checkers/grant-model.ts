@@ -2,7 +2,8 @@
  * A deliberately naive reference model of grants: one list of attempts, searched linearly. It keeps no queues or
  * indexes, and recomputes from the whole list which attempt to grant next.
  */
-import type { GrantEntry, NewRequest } from '../../../server/state/model/grant-entry.js';
+import type { GrantExtendCommand, OwnedLock } from '../../../server/state/model/command.js';
+import { type GrantEntry, isExpiring, isHeld, type NewRequest } from '../../../server/state/model/grant-entry.js';
 
 export type ModelRequest = Omit<NewRequest, 'mayWait'>;
 
@@ -16,6 +17,8 @@ export interface ModelEntry {
   /** For a lost grant, the number of cluster time entries since the loss. The second one starts the lock-delay. */
   timeEntries: number;
   value: string;
+  /** Set while the entry holds an expiring lock. The second cluster time entry starts the duration. */
+  expiry?: { readonly durationMs: number; timeEntries: number; atMs: number };
 }
 
 export class GrantModel {
@@ -71,6 +74,19 @@ export class GrantModel {
     this.settle();
   }
 
+  /** Returns the extended holder, if there is one. */
+  extend({ token, durationMs, ...lock }: Omit<GrantExtendCommand, 'kind'>): ModelEntry | undefined {
+    const entry = this.owned(lock);
+    if (entry?.expiry === undefined || (token !== undefined && token !== entry.token)) return undefined;
+    entry.expiry = expiryAfter(token === undefined ? durationMs : Math.max(durationMs, entry.expiry.durationMs));
+    return entry;
+  }
+
+  releaseOwned(lock: OwnedLock): boolean {
+    const entry = this.owned(lock);
+    return entry !== undefined && this.release(entry.request.attempt, '');
+  }
+
   force(token: number): void {
     const entry = this.holder(token);
     if (entry !== undefined) this.end(entry, true);
@@ -80,7 +96,7 @@ export class GrantModel {
   /** Ends all attempts on these leases, and only then grants waiters. */
   endLeases(leases: readonly bigint[], isLoss: boolean): void {
     for (const entry of this.entries.filter((one) => leases.includes(one.request.lease) && one.barsUntilMs === 0)) {
-      this.end(entry, isLoss);
+      if (entry.expiry === undefined) this.end(entry, isLoss);
     }
     this.settle();
   }
@@ -92,6 +108,15 @@ export class GrantModel {
       if (entry.timeEntries === 2) entry.barsUntilMs = timeMs + entry.request.lockDelayMs;
     }
     this.entries = this.entries.filter(({ barsUntilMs }) => barsUntilMs === 0 || barsUntilMs > timeMs);
+    for (const entry of [...this.entries]) {
+      const { expiry } = entry;
+      if (expiry === undefined) continue;
+      expiry.timeEntries += 1;
+      if (expiry.timeEntries === 1) expiry.atMs = Number.MAX_SAFE_INTEGER - 1;
+      // Cluster time is rounded down, so a duration lasts one millisecond more.
+      if (expiry.timeEntries === 2) expiry.atMs = timeMs + expiry.durationMs + 1;
+      if (expiry.atMs <= timeMs) this.end(entry, true);
+    }
     this.settle();
   }
 
@@ -104,6 +129,10 @@ export class GrantModel {
     const own = ({ token: first, request, barsUntilMs }: ModelEntry): boolean =>
       first > 0 && barsUntilMs === 0 && token - first >= 0 && token - first < request.tokens;
     return this.entries.find(own);
+  }
+
+  private owned({ name, owner }: OwnedLock): ModelEntry | undefined {
+    return this.of(name).find(({ request, expiry }) => expiry !== undefined && request.owner === owner);
   }
 
   of(name: string): readonly ModelEntry[] {
@@ -120,6 +149,7 @@ export class GrantModel {
       next.slots = this.slotsFor(next, name);
       next.token = this.lastToken + 1;
       this.lastToken += next.request.tokens;
+      if (next.request.durationMs !== undefined) next.expiry = expiryAfter(next.request.durationMs);
     }
   }
 
@@ -144,10 +174,15 @@ export class GrantModel {
   }
 
   private end(entry: ModelEntry, isLoss: boolean): void {
+    delete entry.expiry;
     if (isLoss && entry.token > 0 && entry.request.lockDelayMs > 0) {
       entry.barsUntilMs = Number.MAX_SAFE_INTEGER;
     } else this.entries.splice(this.entries.indexOf(entry), 1);
   }
+}
+
+function expiryAfter(durationMs: number): NonNullable<ModelEntry['expiry']> {
+  return { durationMs, timeEntries: 0, atMs: Number.MAX_SAFE_INTEGER };
 }
 
 function comesBefore(a: ModelEntry, b: ModelEntry): boolean {
@@ -162,5 +197,11 @@ function comesBefore(a: ModelEntry, b: ModelEntry): boolean {
 export function plain(entry: ModelEntry | GrantEntry): object {
   const { request, place, isFirst, token, slots, barsUntilMs, value } =
     'request' in entry ? entry : { ...entry, request: entry };
-  return { attempt: request.attempt, names: request.names, place, isFirst, token, slots, barsUntilMs, value };
+  const { attempt, names } = request;
+  return { attempt, names, place, isFirst, token, slots, barsUntilMs, value, expiresAtMs: deadlineOf(entry) };
+}
+
+function deadlineOf(entry: ModelEntry | GrantEntry): number | undefined {
+  if ('request' in entry) return entry.expiry?.atMs;
+  return isExpiring(entry) && isHeld(entry) ? entry.expiresAtMs : undefined;
 }

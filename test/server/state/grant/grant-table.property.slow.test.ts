@@ -1,7 +1,7 @@
 /**
  * Compares the state machine's grants with grant-model.ts over random commands: all modes, multiple names, priorities,
- * retries, handovers, steals, forced releases, every way a lease ends, lock-delays, and restarts from stored records.
- * QUORATE_SEED repeats a run, and QUORATE_RUNS sets the number of runs.
+ * retries, handovers, steals, forced releases, every way a lease ends, lock-delays, expiring locks, and restarts from
+ * stored records. QUORATE_SEED repeats a run, and QUORATE_RUNS sets the number of runs.
  */
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
@@ -11,13 +11,14 @@ import type { GrantEntry, AcquireRequest } from '../../../../server/state/model/
 import { GrantTable } from '../../../../server/state/grant/grant-table.js';
 import type { Applied, StateWrite } from '../../../../server/state/model/result.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
+import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.js';
 import { clusterTime, expire, grant, revoke } from '../commands.js';
 import { GrantModel, type ModelRequest, plain } from '../../../verification/checkers/grant-model.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 
 const RUNS = runs({ always: 100, nightly: 1_000 });
 const FIRST_SEED = firstSeed();
-const STEPS = 120;
+const STEPS = 150;
 const TERM = 3;
 const LEASES = 5;
 /** The first letter gives the kind: `m` is a mutex, `r` a read-write lock, and `s` a semaphore with three permits. */
@@ -27,6 +28,8 @@ const PERMITS = 3;
 /** Situations that must all occur in each execution of the test, or the random commands cover too little. */
 const REQUIRED_COVERAGE = [
   'GRANT_OWNED',
+  'expired',
+  'extended',
   'forced',
   'forced by an old token',
   'granted at once',
@@ -35,9 +38,11 @@ const REQUIRED_COVERAGE = [
   'lease revoked',
   'no hand-over',
   'not elected',
+  'not owned',
   'nothing to release',
   'proclaimed',
   'released',
+  'released by owner',
   'retry',
   'stolen',
   'taken',
@@ -61,13 +66,14 @@ class Run {
   }
 
   step(): void {
-    const roll = this.#random.below(100);
+    const roll = this.#random.below(125);
     if (roll < 45) this.#acquire();
     else if (roll < 52) this.#retry();
     else if (roll < 75) this.#release();
     else if (roll < 80) this.#force();
     else if (roll < 85) this.#proclaim();
     else if (roll < 93) this.#endLease();
+    else if (roll < 103) this.#changeOwned();
     else this.#pass();
     this.#compare();
   }
@@ -75,8 +81,8 @@ class Run {
   #acquire(): void {
     const drawn = this.#randomRequest();
     const steals = drawn.mode === 'exclusive' && drawn.names.length === 1 && this.#random.below(5) === 0;
-    const request: ModelRequest = steals ? { ...drawn, priority: 0, steals } : drawn;
     const mayWait = steals || this.#random.below(4) > 0;
+    const request: ModelRequest = steals ? { ...drawn, priority: 0, steals } : this.#mayExpire(drawn, mayWait);
     if (steals) this.#count('stolen');
     const { outcome } = this.#apply({ kind: 'grantAcquire', ...request, mayWait });
     if (!outcome.ok) {
@@ -92,12 +98,41 @@ class Run {
     deepStrictEqual(outcome.result, { kind: 'grantAcquire', place, token, slots, change });
   }
 
+  #mayExpire(request: AcquireRequest, mayWait: boolean): AcquireRequest {
+    const random = this.#random;
+    if (request.mode === 'shared' || random.below(2) === 0) return request;
+    const lease = mayWait ? request.lease : 0n;
+    return { ...request, lease, owner: `o${random.below(5)}`, tokens: 1, durationMs: 1 + random.below(3000) };
+  }
+
+  /** Extends or releases a lock by the owner ID of any holder or waiter. */
+  #changeOwned(): void {
+    const random = this.#random;
+    const entries = this.model.entries.filter(({ request }) => request.owner !== '');
+    const entry = this.#pick(random.below(2) === 0 ? entries : entries.filter(({ token }) => token > 0));
+    if (entry === undefined) return;
+    const lock = { name: this.#pick(entry.request.names) ?? '', owner: entry.request.owner };
+    if (random.below(3) === 0) {
+      const released = this.model.releaseOwned(lock);
+      this.#count(released ? 'released by owner' : 'not owned');
+      const { outcome } = this.#apply({ kind: 'grantReleaseOwned', ...lock });
+      deepStrictEqual(outcome, { ok: true, result: { kind: 'grantRelease', released } });
+      return;
+    }
+    const guard = random.below(3) === 0 && { token: Math.max(1, entry.token - random.below(2)) };
+    const extension = { ...lock, durationMs: 1 + random.below(3000), ...guard };
+    const token = this.model.extend(extension)?.token ?? 0;
+    this.#count(token > 0 ? 'extended' : 'not owned');
+    const { outcome } = this.#apply({ kind: 'grantExtend', ...extension });
+    deepStrictEqual(outcome.ok && 'token' in outcome.result && outcome.result.token, token);
+  }
+
   /** Repeats an acquire request, which must return the existing entry and change nothing. */
   #retry(): void {
     const entry = this.#pick(this.model.entries.filter(({ barsUntilMs }) => barsUntilMs === 0));
     if (entry === undefined) return;
     this.#count('retry');
-    const applied = this.#apply({ kind: 'grantAcquire', ...entry.request, mayWait: true });
+    const applied = this.#apply({ kind: 'grantAcquire', ...entry.request, mayWait: entry.request.lease !== 0n });
     const { place, token, slots } = entry;
     const change = this.machine.grants.clock.changes;
     deepStrictEqual(applied.outcome, { ok: true, result: { kind: 'grantAcquire', place, token, slots, change } });
@@ -160,13 +195,16 @@ class Run {
     const ms = this.machine.sessions.timeMs + 1 + this.#random.below(3000);
     this.#count('time');
     this.#apply(clusterTime(TERM, ms));
+    const expiring = this.model.entries.filter(({ expiry }) => expiry !== undefined);
     this.model.advance(ms);
+    if (expiring.some(({ expiry }) => expiry === undefined)) this.#count('expired');
   }
 
   #apply(command: Command): Applied {
     const applied = this.machine.apply(command, TERM);
     for (const write of applied.writes) {
-      if (write.kind === 'putGrant') this.#records.set(write.entry.place, write.entry);
+      if (write.kind === 'putGrant')
+        this.#records.set(write.entry.place, decodeGrant(Buffer.from(encodeGrant(write.entry))));
       else if (write.kind === 'deleteGrant') this.#records.delete(write.place);
       else if (write.kind === 'grantClock') this.#clock = write.clock;
     }
@@ -185,6 +223,12 @@ class Run {
       }
       deepStrictEqual([one.clock.lastPlace, one.clock.lastToken], [this.model.lastPlace, this.model.lastToken]);
       deepStrictEqual(one.size, this.model.entries.length);
+      const expiring = this.model.entries.filter(({ request, barsUntilMs }) => request.durationMs && barsUntilMs === 0);
+      deepStrictEqual(one.expiringOwners.total.count, expiring.flatMap(({ request }) => request.names).length);
+      deepStrictEqual(
+        one.hasExpiringHolders,
+        expiring.some(({ token }) => token > 0),
+      );
     }
     this.#checkInvariants();
   }
@@ -197,8 +241,9 @@ class Run {
     for (const name of NAMES) {
       const granted = [...(grants.queue(name)?.granted ?? [])];
       const held = granted.filter(({ barsUntilMs }) => barsUntilMs === 0);
-      for (const { lease, token, tokens } of held) {
-        ok(leases.get(lease) !== undefined, 'no grant on a dead lease');
+      for (const { lease, token, tokens, durationMs } of held) {
+        if (durationMs === undefined) ok(leases.get(lease) !== undefined, 'no grant on a dead lease');
+        else deepStrictEqual(lease, 0n);
         ok(grants.isCurrent(name, token) && grants.isCurrent(name, token + tokens - 1));
         const other = held.some((one) => one.token === token + tokens);
         deepStrictEqual(grants.isCurrent(name, token + tokens), other, 'no token but its own');

@@ -2,9 +2,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as codec from '../../../../server/storage/codec/codec.js';
+import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.js';
 import * as keys from '../../../../server/storage/codec/keys.js';
 import { frameRecord, isIntact, openRecord, RECORD_BYTES_MAX } from '../../../../server/storage/codec/record.js';
 import { StorageCorruptionError } from '../../../../server/storage/storage-errors.js';
+import { expiringEntry, grantEntry } from '../../node/arbitraries.js';
 
 const number = fc.maxSafeNat();
 const id = fc.bigInt({ min: 1n, max: 0xffff_ffff_ffff_ffffn });
@@ -51,6 +53,8 @@ describe('the storage codec', () => {
     const trailer = fc.record({ records: number, bytes: number, crc: fc.nat(0xffff_ffff) });
     readsBack(trailer, codec.encodeSnapshotTrailer, codec.decodeSnapshotTrailer);
   });
+  test('round-trips the holders and waiters of renewed and expiring locks', () =>
+    readsBack(fc.oneof(grantEntry, expiringEntry), encodeGrant, decodeGrant));
   test('round-trips leases', () => {
     const lease = fc.record({
       id: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
