@@ -3,6 +3,7 @@
  * at some time before it arrived, and a definite failure must have had no effect. Observers must see each name exactly
  * as it was at the reported version, and versions must only rise.
  */
+import type { OwnedLock } from '../../../server/state/model/command.js';
 import {
   describeGrantOperation,
   describeQueue,
@@ -80,6 +81,8 @@ class ResponseChecker {
         return call.kind === 'release'
           ? this.#released(call.attempt, answer.released, startMs, endMs)
           : 'wrong response kind';
+      case 'owned':
+        return 'owner' in call ? this.#owned(call, answer.wasHeld, startMs, endMs) : 'wrong response kind';
       case 'describe':
         return this.#described(answer.queues, startMs);
       case 'next':
@@ -146,6 +149,17 @@ class ResponseChecker {
     }
     const isThere = lives.some(({ begunMs, endedMs = Infinity }) => begunMs < startMs && endedMs > endMs);
     return isThere ? 'the attempt existed throughout the call' : undefined;
+  }
+
+  #owned({ name, owner }: OwnedLock, wasHeld: boolean, startMs: number, endMs: number): string | undefined {
+    const lives = [...this.#lives.values()].flat();
+    const own = lives.filter(({ owned }) => owned?.owner === owner && owned.names.includes(name));
+    if (wasHeld) {
+      const isSo = own.some(({ grantedMs = Infinity, endedMs = Infinity }) => grantedMs <= endMs && endedMs >= startMs);
+      return isSo ? undefined : 'the owner did not hold the lock then';
+    }
+    const isThere = own.some(({ grantedMs = Infinity, endedMs = Infinity }) => grantedMs < startMs && endedMs > endMs);
+    return isThere ? 'the owner held the lock throughout the call' : undefined;
   }
 
   #described(queues: readonly QueueState[], startMs: number): string | undefined {

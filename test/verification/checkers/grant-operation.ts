@@ -22,6 +22,8 @@ export type GrantCall =
   /** Waits until a queued attempt is granted. `change` is the version in the acquire response. */
   | { readonly kind: 'granted'; readonly attempt: string; readonly name: string; readonly change: number }
   | { readonly kind: 'release'; readonly attempt: string; readonly to: string }
+  | { readonly kind: 'extend'; readonly name: string; readonly owner: string; readonly durationMs: number }
+  | { readonly kind: 'releaseOwned'; readonly name: string; readonly owner: string }
   | { readonly kind: 'force'; readonly name: string; readonly token: number }
   | { readonly kind: 'proclaim'; readonly attempt: string; readonly token: number; readonly value: string }
   | { readonly kind: 'describe' }
@@ -69,6 +71,8 @@ export type GrantAnswer =
     }
   | { readonly kind: 'granted'; readonly token: number; readonly slots: readonly number[]; readonly change: number }
   | { readonly kind: 'release'; readonly released: boolean }
+  /** The response to an extension or a release by owner. */
+  | { readonly kind: 'owned'; readonly wasHeld: boolean }
   | { readonly kind: 'force' }
   | { readonly kind: 'proclaim' }
   | { readonly kind: 'describe'; readonly queues: readonly QueueState[] }
@@ -79,15 +83,20 @@ export type GrantAnswer =
 export function describeGrantCall(call: GrantCall): string {
   switch (call.kind) {
     case 'acquire': {
-      const { attempt, names, mode, weight, capacity, priority, lease, lockDelayMs, owner } = call.request;
+      const { attempt, names, mode, weight, capacity, priority, lease, lockDelayMs, owner, durationMs } = call.request;
       const size = capacity === 0 ? '' : ` ${weight} of ${capacity}`;
       const extras = `${priority === 0 ? '' : ` priority ${priority}`}${lockDelayMs === 0 ? '' : ` delay ${lockDelayMs} ms`}${owner === '' ? '' : ` for ${owner}`}`;
-      return `${call.mayWait ? (call.isBlocking ? 'attain' : 'acquire') : 'try'} ${attempt} ${mode} ${names.join('+')}${size} on lease ${lease}${extras}`;
+      const duration = durationMs === undefined ? '' : ` expiring after ${durationMs} ms`;
+      return `${call.mayWait ? (call.isBlocking ? 'attain' : 'acquire') : 'try'} ${attempt} ${mode} ${names.join('+')}${size} on lease ${lease}${extras}${duration}`;
     }
     case 'granted':
       return `wait for ${call.attempt} from ${call.change}`;
     case 'release':
       return `release ${call.attempt}${call.to === '' ? '' : ` to ${call.to}`}`;
+    case 'extend':
+      return `extend ${call.name} for ${call.owner} to ${call.durationMs} ms`;
+    case 'releaseOwned':
+      return `release ${call.name} for ${call.owner}`;
     case 'force':
       return `force ${call.token} off ${call.name}`;
     case 'proclaim':
@@ -113,6 +122,8 @@ export function describeGrantOutcome(outcome: GrantOutcome): string {
       return `ok token ${answer.token} at ${answer.change}`;
     case 'release':
       return answer.released ? 'ok' : 'ok, nothing to release';
+    case 'owned':
+      return answer.wasHeld ? 'ok' : 'ok, not held';
     case 'describe':
       return `ok ${answer.queues.map(describeQueue).join(', ')}`;
     case 'next':

@@ -1,7 +1,7 @@
 /**
  * Checks the state machine's grants entry by entry: it applies each committed command to `GrantModel` and compares
  * results and state. It also checks the lock invariants without the model: tokens only rise, concurrent holders are
- * compatible, and no grant outlives its lease.
+ * compatible, and no renewed grant outlives its lease.
  */
 import type { Command, GrantAcquireCommand, TxnOp } from '../../../server/state/model/command.js';
 import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
@@ -26,6 +26,8 @@ export interface GrantedEntry {
 export interface GrantLife {
   readonly attempt: string;
   readonly place: number;
+  /** The names and the owner ID of an expiring lock. */
+  readonly owned: Pick<GrantEntry, 'names' | 'owner'> | undefined;
   readonly begunMs: number;
   token: number;
   slots: readonly number[];
@@ -130,6 +132,18 @@ export class GrantSpec {
         }
         return true;
       }
+      case 'grantExtend': {
+        const token = this.#model.extend(command)?.token ?? 0;
+        if (!outcome.ok || outcome.result.kind !== 'grantAcquire' || outcome.result.token !== token)
+          complaints.push(`the extension of ${command.name} by ${command.owner} did not return token ${token}`);
+        return true;
+      }
+      case 'grantReleaseOwned': {
+        const released = this.#model.releaseOwned(command);
+        if (!outcome.ok || outcome.result.kind !== 'grantRelease' || outcome.result.released !== released)
+          complaints.push(`the release of ${command.name} by ${command.owner} did not return ${released}`);
+        return true;
+      }
       case 'txn': {
         const attempts = outcome.ok && applied.isReplay !== true ? releasesIn(command, outcome.result) : [];
         if (attempts.length === 0) return false;
@@ -183,7 +197,7 @@ export class GrantSpec {
 
   #endLeases(leases: readonly bigint[], isLoss: boolean): void {
     this.counts.lost += this.#model.entries.filter(
-      ({ request, token }) => leases.includes(request.lease) && token > 0,
+      ({ request, token }) => leases.includes(request.lease) && token > 0 && request.durationMs === undefined,
     ).length;
     this.#model.endLeases(leases, isLoss);
   }
@@ -192,11 +206,12 @@ export class GrantSpec {
    * Returns the expected error code. Only state-dependent errors occur, because workloads send no malformed requests.
    */
   #refusalOf(
-    { attempt, names, owner, mode, lease, capacity, weight, steals }: GrantAcquireCommand,
+    { attempt, names, owner, mode, lease, capacity, weight, steals, durationMs }: GrantAcquireCommand,
     hasLease: (id: bigint) => boolean,
   ): string | undefined {
-    if (!hasLease(lease)) return 'LEASE_NOT_FOUND';
     const known = this.#model.living(attempt)?.request;
+    const needsLease = durationMs === undefined || (lease !== 0n && known === undefined);
+    if (needsLease && !hasLease(lease)) return 'LEASE_NOT_FOUND';
     if (known !== undefined) {
       const isSame =
         known.names.join() === names.join() && known.mode === mode && known.lease === lease && known.weight === weight;
@@ -254,8 +269,8 @@ export class GrantSpec {
           complaints.push(`${attempt} was granted ${name} with token ${token} after ${Math.max(before, lastToken)}`);
         this.#tokens.set(name, Math.max(before, token));
       }
-      for (const { attempt, lease, barsUntilMs } of granted) {
-        if (barsUntilMs === 0 && !hasLease(lease))
+      for (const { attempt, lease, barsUntilMs, durationMs } of granted) {
+        if (barsUntilMs === 0 && durationMs === undefined && !hasLease(lease))
           complaints.push(`${attempt} holds ${name} on lease ${lease}, which is gone`);
       }
       const isAlone = granted.every(({ mode }) => mode === 'shared') || granted.length === 1;
@@ -289,16 +304,17 @@ export class GrantSpec {
         const life = this.#lives.get(place);
         if (places.has(place) || life === undefined || life.endedMs !== undefined) continue;
         life.endedMs = atMs;
-        life.end = command.kind === 'grantRelease' || command.kind === 'txn' ? 'released' : 'lost';
+        life.end = ['grantRelease', 'grantReleaseOwned', 'txn'].includes(command.kind) ? 'released' : 'lost';
       }
     }
   }
 
-  #lived({ attempt, place, token, slots }: GrantEntry, atMs: number): GrantLife {
+  #lived({ attempt, place, token, slots, names, owner, durationMs }: GrantEntry, atMs: number): GrantLife {
     const known = this.#lives.get(place);
     const life = known ?? {
       attempt,
       place,
+      owned: durationMs === undefined ? undefined : { names, owner },
       begunMs: atMs,
       token: 0,
       slots: [],

@@ -82,14 +82,25 @@ function checkGrant(atMs: number, granted: GrantEntry, loss: Loss): LockDelayVio
 }
 
 function checkDelay({ attempt, lockDelayMs, lost, timeEntries }: Loss, proof: ProvenProgress): string | undefined {
+  const lateMs = overdueMs(lockDelayMs, lost, timeEntries, proof);
+  if (lateMs === undefined) return undefined;
+  const what = timeEntries.length < 2 ? 'should have begun' : 'should have been over';
+  return `the lock-delay of ${lockDelayMs} ms of ${attempt} ${what} ${Math.round(lateMs)} ms ago`;
+}
+
+/** Returns by how much the next step of a period is overdue, if it is. The second of `timeEntries` starts the period. */
+export function overdueMs(
+  periodMs: number,
+  cause: LogMoment,
+  timeEntries: readonly LogMoment[],
+  proof: ProvenProgress,
+): number | undefined {
   const { rate, resumedMs, provenMs } = proof;
   const begun = timeEntries[1];
-  const fromMs = knownSinceMs(begun ?? timeEntries[0] ?? lost, proof);
+  const fromMs = knownSinceMs(begun ?? timeEntries[0] ?? cause, proof);
   if (fromMs === undefined) return undefined;
-  const dueMs = begun === undefined ? fromMs : fromMs + lockDelayMs / rate;
-  if (provenMs < Math.max(dueMs, resumedMs) + SLACK_MS) return undefined;
-  const what = begun === undefined ? 'should have begun' : 'should have been over';
-  return `the lock-delay of ${lockDelayMs} ms of ${attempt} ${what} ${Math.round(provenMs - dueMs)} ms ago`;
+  const dueMs = begun === undefined ? fromMs : fromMs + periodMs / rate;
+  return provenMs < Math.max(dueMs, resumedMs) + SLACK_MS ? undefined : provenMs - dueMs;
 }
 
 /** Returns the time since which the current leader has known of the entry. */

@@ -1,12 +1,13 @@
 /** The simulator seeds of the gate. sim.long.test.ts has the full suite. */
 import { expect, it } from 'vitest';
 import { fastNode } from '../../harness/node-release.js';
+import { EXPIRING_LOCK_SEEDS } from './plan/draw-expiring-locks.js';
 import { FAILOVER_SEEDS } from './plan/draw-failover.js';
 import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
 import { LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { RECIPE_SEEDS } from './plan/draw-recipes.js';
-import { RESTORE_SEEDS } from './plan/draw-restore.js';
+import { BACKUP_SEEDS, RESTORE_SEEDS } from './plan/draw-restore.js';
 import { failureText } from './runner/report-lines.js';
 import { runMany, simulatorProgram } from './runner/run-many.js';
 import type { SeedResult } from './runner/seed-result.js';
@@ -23,6 +24,14 @@ const FULL_STORE_FLOORS = {
   'dead letters deleted during an alarm': 1,
   'session writes after the session was freed': 1,
 } as const;
+
+const EXPIRING_LOCK_COUNTERS = [
+  'expiring locks ended by another leader',
+  'grant extend ok',
+  'sdk extensions by owner, held',
+  'sdk releases by owner, held',
+  'restored locks expired',
+];
 
 async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult[]> {
   const results: SeedResult[] = [];
@@ -46,6 +55,15 @@ it('the simulated cluster passes all checks with many faults, with many clients,
 it('simulated members serve one history after their disks are restored from copies of different moments', async () => {
   const results = await passedRuns(Array.from({ length: 12 }, (_, offset) => RESTORE_SEEDS.from + offset));
   expect(results.filter(({ counts }) => counts['restore conflicts'] !== 0).length).toBeGreaterThan(2);
+});
+
+it('simulated expiring locks end on time under faults, and after a restore', async () => {
+  const results = await passedRuns([
+    ...[0, 1].map((offset) => EXPIRING_LOCK_SEEDS.from + offset),
+    ...[0, 1, 2, 3].map((offset) => BACKUP_SEEDS.from + offset),
+  ]);
+  const counted = results.flatMap(({ counts }) => Object.keys(counts).filter((name) => counts[name] !== 0));
+  expect(counted).toEqual(expect.arrayContaining(EXPIRING_LOCK_COUNTERS));
 });
 
 it('simulated SDK recipes resume without an operator after their data fills the storage quota and the heap', async () => {

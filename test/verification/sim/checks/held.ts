@@ -1,7 +1,7 @@
 /**
  * Compares what SDK clients believe they hold with the committed log, in true time. From the instant the log ends a
- * grant, the holder's `assertHeld` must fail, despite any clock drift, pause or broken stream. Forced release is the
- * one exception, which the SDK documents. Also checks that a grant is not released while its work runs, that tokens
+ * grant, the holder's `assertHeld` must fail, despite any clock drift, pause or broken stream. The SDK documents the
+ * exceptions: a forced release, and another process's release or shortening of an expiring lock. Also checks that a grant is not released while its work runs, that tokens
  * match the log, and that a guarded write takes effect only with a current token.
  */
 import type { Command, TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
@@ -10,7 +10,9 @@ import { type GrantEntry, hasToken, isHeld } from '../../../../server/state/mode
 import type { Applied } from '../../../../server/state/model/result.js';
 import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
+import { extendedToken } from './lock-durations.js';
 import type { GuardedTxn, HeldRecords, HeldEnd, Holding, AccessRequest } from '../world/workload-deps.js';
+import { SHARED_OWNER } from '../world/workload-deps.js';
 
 /** Matches the name prefixes that the SDK's recipes use. Cron names are in their own namespace. */
 const KINDS = /^(?:mutex|rwLock|semaphore|election|\0cron)\//;
@@ -45,6 +47,8 @@ export class HeldChecks implements HeldRecords {
   readonly #grantRevisions = new Map<string, number>();
   readonly #writes: { readonly key: string; readonly token: number; readonly revision: number }[] = [];
   readonly #ends = new Map<string, Ended>();
+  /** The tokens of the expiring locks that any process may have extended, and thus shortened. */
+  readonly #extendedByAny = new Set<number>();
   readonly #states = new Map<string, NameState[]>();
   readonly #guarded = new Map<string, GuardedTxn>();
   readonly #revisions = new Set<number>();
@@ -133,7 +137,9 @@ export class HeldChecks implements HeldRecords {
 
   isLeaseOver(attempt: string): boolean {
     const entry = this.#entries.get(attempt);
-    return entry !== undefined && this.#machine?.leases.get(entry.lease) === undefined;
+    return (
+      entry !== undefined && entry.durationMs === undefined && this.#machine?.leases.get(entry.lease) === undefined
+    );
   }
 
   wasTaken(names: readonly string[], room: AccessRequest, fromMs: number, toMs = Infinity): boolean {
@@ -176,15 +182,18 @@ export class HeldChecks implements HeldRecords {
     return grants?.names().filter((name) => KINDS.test(name) && grants.queue(name)?.size !== 0) ?? [];
   }
 
-  #follow({ index, term, atMs, command, applied, machine }: ReferenceEntry): void {
+  #follow(entry: ReferenceEntry): void {
+    const { index, term, atMs, command, applied, machine } = entry;
     const { grants } = machine;
     this.#machine = machine;
     if (command.kind === 'txn') this.#guardedBy(command, applied);
+    if (command.kind === 'grantExtend' && command.owner === SHARED_OWNER && command.token === undefined)
+      this.#extendedByAny.add(extendedToken(entry));
     const names = applied.grantNames?.filter((name) => KINDS.test(name)) ?? [];
     if (names.length === 0) return;
     for (const name of names) this.#record(name, atMs, grants);
     for (const attempt of this.#over(names, grants)) {
-      const ended = { by: endBy(command), atMs, entry: `entry ${term}/${index}, ${command.kind},` };
+      const ended = { by: this.#endBy(command, attempt), atMs, entry: `entry ${term}/${index}, ${command.kind},` };
       this.#ends.set(attempt, ended);
       const holding = this.#holdings.get(attempt);
       if (holding === undefined) continue;
@@ -196,6 +205,15 @@ export class HeldChecks implements HeldRecords {
         `${holding.who}: ${ended.entry} releases ${holding.names.join()} while its work is running`,
       );
     }
+  }
+
+  #endBy(command: Command, attempt: string): HeldEnd {
+    const { kind } = command;
+    if (kind === 'grantRelease' || kind === 'txn') return 'released';
+    if (kind === 'grantReleaseOwned') return command.owner === SHARED_OWNER ? 'forced' : 'lost';
+    return kind === 'grantForce' || this.#extendedByAny.has(this.#entries.get(attempt)?.token ?? -1)
+      ? 'forced'
+      : 'lost';
   }
 
   /** Removes and returns the attempts that held one of the names and no longer do. */
@@ -215,7 +233,9 @@ export class HeldChecks implements HeldRecords {
     const queue = grants.queue(name);
     const granted = queue?.granted ?? [];
     for (const entry of granted) {
-      if (!isHeld(entry) || this.#entries.has(entry.attempt)) continue;
+      if (!isHeld(entry) || this.#entries.get(entry.attempt)?.token === entry.token) continue;
+      // The retry of a request for an expiring lock can get a second grant, if the first one has expired.
+      this.#ends.delete(entry.attempt);
       this.#entries.set(entry.attempt, entry);
       this.#grantRevisions.set(entry.attempt, this.#machine?.revision ?? 0);
       this.#granted.set(entry.attempt, entry.names);
@@ -283,11 +303,6 @@ function isSurelyHeld({ grant, isPaused }: Holding): boolean {
  */
 function isAskedToEnd({ reason }: AbortSignal): boolean {
   return String(reason).includes('the client is closing');
-}
-
-function endBy({ kind }: Command): HeldEnd {
-  if (kind === 'grantRelease' || kind === 'txn') return 'released';
-  return kind === 'grantForce' ? 'forced' : 'lost';
 }
 
 function isTaken({ isExclusive, taken, hasWaiters }: NameState, { mode, weight, capacity }: AccessRequest): boolean {

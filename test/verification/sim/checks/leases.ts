@@ -26,6 +26,8 @@ export interface LeaseChecksDeps extends LeaseChecksOptions {
 export interface LeaseChecksOptions {
   /** Returns the rate of a member's clock, in thousandths of true time. */
   readonly clockRateOf: (id: NodeId) => number;
+  /** Returns the highest such rate. */
+  readonly fastestRate: () => number;
   /** Returns when the member's process last resumed after a pause. */
   readonly resumedAtMs: (id: NodeId) => number;
   readonly heartbeatMs: number;

@@ -19,6 +19,7 @@ import { GrantChecks } from './grants.js';
 import { HeldChecks } from './held.js';
 import { LeaseChecks, type LeaseChecksOptions } from './leases.js';
 import { LockDelayChecks } from './lock-delays.js';
+import { LockDurationChecks } from './lock-durations.js';
 import { LogChecks } from './logs.js';
 import { MembershipChecks } from './membership.js';
 import { RightsChecks } from './rights.js';
@@ -45,6 +46,7 @@ export class StepChecks {
   readonly answers: AnswerChecks;
   /** Undefined in runs without leases. */
   readonly leases: LeaseChecks | undefined;
+  readonly durations: LockDurationChecks | undefined;
   readonly sessions: SessionChecks;
   readonly grants: GrantChecks;
   readonly held: HeldChecks;
@@ -90,7 +92,10 @@ export class StepChecks {
     this.space = new SpaceChecks(report, reference);
     this.sums = new MemberHashChecks(report, reference);
     this.leases = leases && new LeaseChecks({ ...leases, report, reference, sessions, nowMs });
-    if (this.leases !== undefined) new LockDelayChecks(report, reference, this.leases);
+    if (leases !== undefined && this.leases !== undefined) {
+      new LockDelayChecks(report, reference, this.leases);
+      this.durations = new LockDurationChecks({ ...leases, report, leases: this.leases }, reference);
+    }
     this.#elections = new ElectionChecks(report, committed);
     this.#logs = new LogChecks(report, committed, entries);
     this.#commits = new CommitChecks(report, committed, images);

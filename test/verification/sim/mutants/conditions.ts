@@ -4,6 +4,7 @@
  */
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
 import { longTail, streamOf } from '../../../../testing/virtual/draws.js';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
 import type { FaultKind, Plan } from '../plan/plan-types.js';
 import { drawCronMix } from '../workload/cron-mix.js';
 import { drawGrantMix } from '../workload/grant-mix.js';
@@ -25,7 +26,7 @@ export const watchMix = on(({ seed }) => drawWatchMix(streamOf(seed, 'watch work
 export const watchLimits = on(({ seed }) => drawWatchLimits(seed));
 export const leaseMix = on(({ seed }) => drawLeaseMix(streamOf(seed, 'lease workload')));
 export const sessionMix = on(({ seed, voters }) => drawSdkMix(streamOf(seed, 'sdk workload'), voters));
-export const grantMix = on(({ seed }) => drawGrantMix(streamOf(seed, 'grant workload')));
+export const grantMix = on(({ seed }) => drawGrantMix(streamOf(seed, 'grant workload'), hasExpiringLocks(seed)));
 export const sdkGrantMix = on(({ seed }) =>
   drawSdkGrantMix(streamOf(seed, 'SDK grant workload'), streamOf(seed, 'kept locks')),
 );

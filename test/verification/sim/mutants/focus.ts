@@ -1,5 +1,6 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
+import { EXPIRING_LOCK_SEEDS } from '../plan/draw-expiring-locks.js';
 import { drawOutages, OUTAGE_SEEDS, type OutageScenario } from '../plan/draw-outages.js';
 import { drawRestore, RESTORE_SEEDS, type RestoreScenario } from '../plan/draw-restore.js';
 import { CROWD_SEEDS, type CrowdScenario, drawCrowd } from '../plan/draw-crowd.js';
@@ -46,6 +47,7 @@ export const GRANTS: Focus = { from: 30_000, clients: 'grantClients' };
 export const SDK_GRANTS: Focus = { from: 100_000, clients: 'sdkGrantClients' };
 export const RELEASE_OPS: Focus = { ...SDK_GRANTS, from: RELEASE_OP_SEEDS.from };
 export const GRANT_READS: Focus = { ...SDK_GRANTS, from: GRANT_READ_SEEDS_FROM };
+export const EXPIRING_LOCKS: Focus = { ...GRANTS, from: EXPIRING_LOCK_SEEDS.from, isNarrow: true };
 /** A member changes its release when it restarts, and only a spare can become a learner. */
 export const RELEASES: Focus = {
   from: 1_000_000,

@@ -2,6 +2,7 @@
 import { CRON_MUTANTS } from './cron-mutants.js';
 import { EARLY_ELECTION_MUTANTS } from './early-election-mutants.js';
 import { DISCONNECT_MUTANTS } from './disconnect-mutants.js';
+import { EXPIRING_LOCK_MUTANTS } from './expiring-lock-mutants.js';
 import { FAILOVER_MUTANTS } from './failover-mutants.js';
 import { FENCE_CLIENT_MUTANTS } from './fence-client-mutants.js';
 import { FENCE_MUTANTS } from './fence-mutants.js';
@@ -54,6 +55,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(GRANT_MUTANTS, FOCUS.GRANTS),
   ...focused(SDK_GRANT_MUTANTS, FOCUS.SDK_GRANTS),
   ...LOCK_MUTANTS,
+  ...focused(EXPIRING_LOCK_MUTANTS, FOCUS.EXPIRING_LOCKS),
   ...focused(RELEASE_OP_MUTANTS, FOCUS.RELEASE_OPS),
   ...focused(GRANT_VALUE_MUTANTS, FOCUS.GRANT_READS),
   ...focused(CRON_MUTANTS, FOCUS.CRON),

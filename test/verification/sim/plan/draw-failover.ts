@@ -1,6 +1,6 @@
 /** Turns the plans of a range of seeds into failover drills: one failure at a time, in a cluster with default timeouts. */
 import { pick, streamOf } from '../../../../testing/virtual/draws.js';
-import { isRestoreSeed } from './draw-restore.js';
+import { isBackupSeed, isRestoreSeed } from './draw-restore.js';
 import { isCrowdSeed } from './draw-crowd.js';
 import { isFleetSeed } from './draw-fleet.js';
 import { isLockDrillSeed } from './draw-lock-drill.js';
@@ -52,9 +52,16 @@ export function isFailoverSeed(seed: number): boolean {
 
 /** A drill injects its own faults into a cluster with default settings. */
 export function isDrillSeed(seed: number): boolean {
-  return [isFailoverSeed, isLockDrillSeed, isOverloadSeed, isFleetSeed, isCrowdSeed, isRestoreSeed, isOutageSeed].some(
-    (isOwn) => isOwn(seed),
-  );
+  return [
+    isFailoverSeed,
+    isLockDrillSeed,
+    isOverloadSeed,
+    isFleetSeed,
+    isCrowdSeed,
+    isRestoreSeed,
+    isBackupSeed,
+    isOutageSeed,
+  ].some((isOwn) => isOwn(seed));
 }
 
 /** Returns the failures of a run, in order. Consecutive seeds begin with each failure in turn. */

@@ -3,6 +3,7 @@
  * that no fault always masks another. Fault strengths, sizes and timeouts are random too.
  */
 import type { Random } from '../../../../server/lib/random.js';
+import { withExpiringLocks } from './draw-expiring-locks.js';
 import { withDrill } from './draw-failover.js';
 import { withMemberClocks } from './draw-member-clocks.js';
 import { withOverload } from './draw-overload.js';
@@ -88,7 +89,7 @@ export function drawPlan(seed: number): Plan {
     appendBytesMax: Math.floor(longTail(random, 64, 64 * 1024)),
     inflightMessagesMax: 1 + Math.floor(longTail(random, 0, 64)),
   });
-  return withOverload(withDrill(withMemberClocks(plan)));
+  return withOverload(withDrill(withMemberClocks(withExpiringLocks(plan))));
 }
 
 function drawFaults(random: Random): Plan['faults'] {

@@ -3,6 +3,9 @@ import { pick, streamOf } from '../../../../testing/virtual/draws.js';
 
 export const RESTORE_SEEDS = { from: 4_294_500_000, to: 4_294_900_000 } as const;
 
+/** These seeds restore a backup with expiring locks instead. */
+export const BACKUP_SEEDS = { from: 890_000_000, to: 891_000_000 } as const;
+
 const EVENTS = ['nothing', 'election', 'restart of all'] as const;
 
 export interface RestoreScenario {
@@ -17,6 +20,10 @@ export interface RestoreScenario {
 
 export function isRestoreSeed(seed: number): boolean {
   return seed >= RESTORE_SEEDS.from && seed < RESTORE_SEEDS.to;
+}
+
+export function isBackupSeed(seed: number): boolean {
+  return seed >= BACKUP_SEEDS.from && seed < BACKUP_SEEDS.to;
 }
 
 export function drawRestore(seed: number): RestoreScenario {

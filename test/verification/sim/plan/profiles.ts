@@ -5,6 +5,7 @@
 import { CROWD_SEEDS } from './draw-crowd.js';
 import { DISK_SLICE_SEEDS, LEASE_SLICE_SEEDS } from './draw-deletion-slices.js';
 import { ONLY_WRITERS_FROM_SEED } from './draw-disk-loss.js';
+import { EXPIRING_LOCK_SEEDS } from './draw-expiring-locks.js';
 import { FAILOVER_SEEDS, TWO_SLOW_LEADERS_SEEDS_FROM } from './draw-failover.js';
 import { FLEET_SEEDS } from './draw-fleet.js';
 import { FULL_STORE_SEEDS } from './draw-full-store.js';
@@ -18,7 +19,7 @@ import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM
 import { REFUSAL_SEEDS } from './draw-refusals.js';
 import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from './draw-release-ops.js';
 import { REQUEST_PAUSE_SEEDS } from './draw-request-pauses.js';
-import { RESTORE_SEEDS } from './draw-restore.js';
+import { BACKUP_SEEDS, RESTORE_SEEDS } from './draw-restore.js';
 import { SNAPSHOT_REPLAY_SEEDS } from './draw-snapshot-replay.js';
 import { WATCH_PARTS_SEEDS } from './draw-watch-limits.js';
 import { PEER_LEVEL_SEEDS } from '../world/releases.js';
@@ -38,8 +39,9 @@ export const PROFILES: readonly Profile[] = [
   { name: 'peer-levels', ...PEER_LEVEL_SEEDS, share: 2 },
   { name: 'release-ops', from: RELEASE_OP_SEEDS.from, to: GRANT_READ_SEEDS_FROM, share: 2 },
   { name: 'lock-reads', from: GRANT_READ_SEEDS_FROM, to: RELEASE_OP_SEEDS.to, share: 3 },
-  { name: 'refusals', ...REFUSAL_SEEDS, share: 6 },
-  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 10 },
+  { name: 'expiring-locks', ...EXPIRING_LOCK_SEEDS, share: 3 },
+  { name: 'refusals', ...REFUSAL_SEEDS, share: 5 },
+  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 8 },
   { name: 'quota', from: QUOTA_FROM_SEED, to: LEASE_SLICE_SEEDS.from, share: 4 },
   { name: 'deletion-slices', ...LEASE_SLICE_SEEDS, share: 2 },
   { name: 'disk-loss', from: ONLY_WRITERS_FROM_SEED, to: DISK_SLICE_SEEDS.from, share: 4 },
@@ -50,7 +52,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'disconnect', from: DISCONNECT_SEEDS_FROM, to: WORK_SEEDS_FROM, share: 4 },
   { name: 'work', from: WORK_SEEDS_FROM, to: MIRROR_SEEDS_FROM, share: 6 },
   { name: 'mirrors', from: MIRROR_SEEDS_FROM, to: RECIPE_SEEDS.to, share: 2 },
-  { name: 'full-store', ...FULL_STORE_SEEDS, share: 8 },
+  { name: 'full-store', ...FULL_STORE_SEEDS, share: 7 },
   { name: 'failover', from: FAILOVER_SEEDS.from, to: TWO_SLOW_LEADERS_SEEDS_FROM, share: 4 },
   { name: 'slow-leaders', from: TWO_SLOW_LEADERS_SEEDS_FROM, to: FAILOVER_SEEDS.to, share: 1 },
   { name: 'lock-steps', from: LOCK_DRILL_SEEDS.from, to: TAKEOVER_SEEDS_FROM, share: 6 },
@@ -58,6 +60,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'overload', ...OVERLOAD_SEEDS, share: 4 },
   { name: 'fleet', ...FLEET_SEEDS, share: 3 },
   { name: 'crowd', ...CROWD_SEEDS, share: 2 },
+  { name: 'backups', ...BACKUP_SEEDS, share: 1 },
   { name: 'restore', ...RESTORE_SEEDS, share: 1 },
   { name: 'outages', ...OUTAGE_SEEDS, share: 2 },
 ];

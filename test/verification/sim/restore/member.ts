@@ -1,12 +1,18 @@
 /** A member of a restore drill. It is no host of the `World`, whose checks assume that a disk never returns to a copy. */
+import { restoreMember } from '../../../../server/backup/restore-member.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
+import { NodeGrantMember } from '../../../../server/member/grant-member.js';
 import { KvMember } from '../../../../server/member/kv-member.js';
 import { rebuildState } from '../../../../server/node/apply/rebuild.js';
 import type { Fatal } from '../../../../server/node/fatal.js';
 import { termFloorAt } from '../../../../server/node/options.js';
 import type { PeerMessage } from '../../../../server/node/ports.js';
 import { RaftNode } from '../../../../server/node/raft-node.js';
+import { LeasedKeys } from '../../../../server/state/lease/leased-keys.js';
+import { LAST_RESERVED } from '../../../../server/state/model/caller.js';
+import type { MemberRecord } from '../../../../server/state/model/result.js';
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
+import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.js';
 import { openMemberStore } from '../../../../server/storage/open-member-store.js';
 import type { MemberProcess, PeerNetwork } from '../../../../testing/peer-network.js';
 import { VirtualDisk } from '../../../../testing/virtual/disk.js';
@@ -36,7 +42,9 @@ class Volume extends VirtualDisk {
 }
 
 export class RestoredMember {
-  running: { readonly node: RaftNode; readonly kv: KvMember; readonly clock: SimProcess } | undefined;
+  running:
+    | { readonly node: RaftNode; readonly kv: KvMember; readonly grants: NodeGrantMember; readonly clock: SimProcess }
+    | undefined;
   readonly #deps: MemberDeps;
   readonly #identityFile = new MemoryIdentityFile();
   #volume: Volume;
@@ -59,6 +67,35 @@ export class RestoredMember {
     };
   }
 
+  async backUp(): Promise<Buffer> {
+    if (this.running === undefined) throw new Error(`m${this.id} is not running`);
+    const reader = await this.running.kv.admin.openBackup();
+    const pieces: Buffer[] = [];
+    for await (const piece of reader.pieces) pieces.push(piece);
+    await reader.close();
+    return Buffer.concat(pieces);
+  }
+
+  /** Fills the empty disk from a backup, as the only member of a new cluster. */
+  async restore(file: Buffer): Promise<void> {
+    const process = this.#newProcess();
+    const leased = new LeasedKeys();
+    await restoreMember({
+      backup: new BoltReader((position, bytes) => file.subarray(position, position + bytes)),
+      newEngine: () => simEngine(this.#volume, process),
+      identityFile: this.#identityFile,
+      identity: { clusterId: CLUSTER_ID, memberId: this.id },
+      members: [recordOf(this.id)],
+      pendingRestore: { name: '', peerUrls: [], restoreId: 'r', others: [], waitsFor: 'none', isImport: false },
+      clear: () => Promise.resolve(),
+      newKey: () => 'key',
+      attachLease: (key, lease) => leased.attach(key, lease),
+      lastReservedId: LAST_RESERVED,
+      nowMs: START_DATE + Math.floor(this.#deps.world.time.nowMs),
+    });
+    process.end();
+  }
+
   kill(): void {
     if (this.#current === undefined) return;
     this.#current.process.end();
@@ -69,7 +106,7 @@ export class RestoredMember {
   async start(): Promise<void> {
     const { world, peers, voters, isLost, onFatal } = this.#deps;
     world.trace.line(`m${this.id} starts`);
-    const clock = new SimProcess(world.time, { ran: () => undefined }, { rate: 1000, start: 0 });
+    const clock = this.#newProcess();
     this.#current = peers.processStarted(this.id, clock);
     const transport = peers.transportOf(this.#current);
     const store = await openMemberStore({
@@ -78,7 +115,7 @@ export class RestoredMember {
       identity: { clusterId: CLUSTER_ID, memberId: this.id },
       bootstrap: {
         conf: { voters, learners: [] },
-        members: voters.map((id) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:2380`], clientUrls: [] })),
+        members: voters.map(recordOf),
       },
     });
     const loaded = await store.load();
@@ -99,6 +136,15 @@ export class RestoredMember {
     });
     void node.fatal.then((fatal) => onFatal(this, fatal));
     await node.start();
-    this.running = { node, clock, kv: new KvMember(node, store, clock, CLUSTER_ID) };
+    const grants = new NodeGrantMember({ node, clock, clusterId: CLUSTER_ID });
+    this.running = { node, clock, grants, kv: new KvMember(node, store, clock, CLUSTER_ID) };
   }
+
+  #newProcess(): SimProcess {
+    return new SimProcess(this.#deps.world.time, { ran: () => undefined }, { rate: 1000, start: 0 });
+  }
+}
+
+function recordOf(id: bigint): MemberRecord {
+  return { id, name: `m${id}`, peerUrls: [`http://m${id}:2380`], clientUrls: [] };
 }

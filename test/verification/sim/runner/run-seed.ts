@@ -9,11 +9,13 @@ import { FleetDrill } from '../fleet/drill.js';
 import { LockDrill } from '../locks/drill.js';
 import { OutageDrill } from '../outages/drill.js';
 import { OverloadDrill } from '../overload/drill.js';
+import { BackupDrill } from '../restore/backup-drill.js';
 import { RestoreDrill } from '../restore/drill.js';
-import { isRestoreSeed } from '../plan/draw-restore.js';
+import { isBackupSeed, isRestoreSeed } from '../plan/draw-restore.js';
 import { isOutageSeed } from '../plan/draw-outages.js';
 import { isOverloadSeed } from '../plan/draw-overload.js';
 import { isLockDrillSeed } from '../plan/draw-lock-drill.js';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
 import { isFailoverSeed } from '../plan/draw-failover.js';
 import { isCrowdSeed } from '../plan/draw-crowd.js';
 import { isFleetSeed } from '../plan/draw-fleet.js';
@@ -47,8 +49,8 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   // Load the cron parser up front: a dynamic import takes real time, which virtual time does not wait for.
   if (plan.cronClients > 0) await loadParser();
   const world = new World(plan, options);
-  if (isRestoreSeed(plan.seed) || isOutageSeed(plan.seed)) {
-    const drill = isOutageSeed(plan.seed) ? new OutageDrill(world) : new RestoreDrill(world);
+  const drill = drillWithOwnMembers(world);
+  if (drill !== undefined) {
     await runToEnd(world, () => drill.run());
     return resultOf(world, drill);
   }
@@ -100,6 +102,12 @@ async function runToEnd(world: World, run: () => Promise<void>): Promise<void> {
   }
 }
 
+function drillWithOwnMembers(world: World): OutageDrill | RestoreDrill | BackupDrill | undefined {
+  if (isOutageSeed(world.plan.seed)) return new OutageDrill(world);
+  if (isBackupSeed(world.plan.seed)) return new BackupDrill(world);
+  return isRestoreSeed(world.plan.seed) ? new RestoreDrill(world) : undefined;
+}
+
 function workloadFor(world: World): MakeWorkload {
   if (isFailoverSeed(world.plan.seed)) return (_, deps) => new FailoverDrill(world, deps);
   if (isLockDrillSeed(world.plan.seed)) return (_, deps) => new LockDrill(world, deps);
@@ -138,6 +146,7 @@ function resultOf(world: World, workload: Pick<Workload, 'counts'>): SeedResult 
       committed: checks.committed.index,
       checkedSteps: checks.steps,
       ...world.space.checks?.counts,
+      ...(hasExpiringLocks(plan.seed) && checks.durations?.counts),
       ...workload.counts,
     },
     violation,

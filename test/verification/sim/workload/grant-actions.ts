@@ -1,4 +1,6 @@
 /** The actions of a grant client. */
+import type { AcquireRequest } from '../../../../server/state/model/grant-entry.js';
+import { DURATIONS_MS } from '../plan/draw-expiring-locks.js';
 import { between, chance, pick } from './draw.js';
 import type { GrantActionName } from './grant-mix.js';
 import type { GrantContext, Want } from './grant-context.js';
@@ -12,6 +14,9 @@ const DATA = 'a';
 const MARK = 'b';
 const USES_MAX = 3;
 const WAITS_MAX = 8;
+/** All clients use these owner IDs for expiring locks. One of them is also that of a client's renewed locks. */
+const ownersOf = ({ client }: GrantContext): readonly string[] => ['x0', 'x0', 'x1', `o${client}`];
+const LEFT_TO_EXPIRE_PERCENT = 60;
 
 export function lockNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, place) => `e${place}`);
@@ -52,6 +57,28 @@ const several: GrantAction = (context) => {
   return take(context, exclusive(...(names.length === 0 ? [SHARED] : names)), chance(context.random, 70));
 };
 
+const expiringLock: GrantAction = (context) => {
+  const { random, mix } = context;
+  const names = chance(random, 25) ? lockNames(mix.locks) : [anyLock(context)];
+  return take(context, { ...exclusive(...names), durationMs: pick(random, DURATIONS_MS) }, chance(random, 60));
+};
+
+const extend: GrantAction = (context) =>
+  context.send({ kind: 'extend', ...anyOwned(context), durationMs: pick(context.random, DURATIONS_MS) });
+
+const releaseOwned: GrantAction = (context) => context.send({ kind: 'releaseOwned', ...anyOwned(context) });
+
+function anyOwned(context: GrantContext): { readonly name: string; readonly owner: string } {
+  return { name: anyLock(context), owner: pick(context.random, ownersOf(context)) };
+}
+
+/** Gives a request for an expiring lock its owner. A try-lock usually has no lease. */
+function asExpiring(context: GrantContext, request: AcquireRequest, mayWait: boolean): AcquireRequest {
+  const { random } = context;
+  const lease = mayWait || chance(random, 20) ? request.lease : 0n;
+  return { ...request, lease, owner: pick(random, ownersOf(context)) };
+}
+
 const force: GrantAction = async (context) => {
   const known = context.board.any(context.random);
   if (known !== undefined) await context.send({ kind: 'force', ...known });
@@ -65,6 +92,9 @@ export const grantActions: Readonly<Record<GrantActionName, GrantAction>> = {
   share,
   permits,
   several,
+  expiringLock,
+  extend,
+  releaseOwned,
   force,
   describe,
 };
@@ -72,8 +102,10 @@ export const grantActions: Readonly<Record<GrantActionName, GrantAction>> = {
 /** Runs one attempt from acquire to release, including waiting, writes under the token, and giving up. */
 async function take(context: GrantContext, want: Want, mayWait: boolean): Promise<void> {
   const { random, mix, board } = context;
-  const request = await context.buildRequest(want);
-  if (request === undefined) return;
+  const built = await context.buildRequest(want);
+  if (built === undefined) return;
+  const isExpiring = want.durationMs !== undefined;
+  const request = isExpiring ? asExpiring(context, built, mayWait) : built;
   const { attempt, names } = request;
   const isBlocking = chance(random, mix.blockingPercent);
   const acquired = await context.sendWithRetries({ kind: 'acquire', request, mayWait, isBlocking });
@@ -88,7 +120,7 @@ async function take(context: GrantContext, want: Want, mayWait: boolean): Promis
   for (const name of names) board.held(name, token);
   for (let uses = random.below(USES_MAX + 1); uses > 0; uses -= 1) await use(context, attempt, names, token);
   await context.hold();
-  if (chance(random, mix.forgetPercent)) return;
+  if (chance(random, isExpiring ? LEFT_TO_EXPIRE_PERCENT : mix.forgetPercent)) return;
   const to = chance(random, 25) ? board.next(random, names) : '';
   const released = await context.sendWithRetries({ kind: 'release', attempt, to });
   // The chosen successor may no longer be waiting, so retry without a handoff.

@@ -125,6 +125,14 @@ async function send(
       const { released } = await grants.release({ kind: 'grantRelease', attempt: call.attempt, to: call.to }, options);
       return { kind: 'release', released };
     }
+    case 'extend': {
+      const { token } = await grants.extend({ ...call, kind: 'grantExtend' }, options);
+      return { kind: 'owned', wasHeld: token > 0 };
+    }
+    case 'releaseOwned': {
+      const { released } = await grants.releaseOwned({ ...call, kind: 'grantReleaseOwned' }, options);
+      return { kind: 'owned', wasHeld: released };
+    }
     case 'force':
       await grants.force({ kind: 'grantForce', name: call.name, token: call.token }, options);
       return { kind: 'force' };

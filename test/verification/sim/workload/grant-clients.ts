@@ -4,6 +4,7 @@ import { checkGrants } from '../../checkers/grant-checker.js';
 import type { GrantOperation } from '../../checkers/grant-operation.js';
 import type { Operation } from '../../checkers/operation.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Finding, GuardedWrite, WorkloadDeps } from '../world/workload-deps.js';
 import type { Caller } from './caller.js';
@@ -48,7 +49,7 @@ export class GrantClients {
     const { plan, deps, board, caller, leaseCaller, findings } = this.#args;
     // Separate random streams, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'grant workload');
-    const mix = drawGrantMix(random);
+    const mix = drawGrantMix(random, hasExpiringLocks(plan.seed));
     const grantBoard = new GrantBoard();
     const broke = (error: unknown): void => findings.add('workload', String(error));
     this.#clients = Array.from({ length: plan.grantClients }, (_, place) => {

@@ -7,7 +7,7 @@ import type { GrantMix } from './grant-mix.js';
 import type { Values } from './values.js';
 
 /** The part of an acquire request that an action chooses. The other fields are random. */
-export type Want = Pick<AcquireRequest, 'names' | 'mode' | 'weight' | 'capacity'>;
+export type Want = Pick<AcquireRequest, 'names' | 'mode' | 'weight' | 'capacity' | 'durationMs'>;
 
 export interface GrantContext {
   readonly client: number;

@@ -4,7 +4,14 @@ import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
 export const GRANT_ACTION_NAMES = ['lock', 'tryLock', 'share', 'permits', 'several', 'force', 'describe'] as const;
 
-export type GrantActionName = (typeof GRANT_ACTION_NAMES)[number];
+export type GrantActionName = (typeof GRANT_ACTION_NAMES)[number] | (typeof EXPIRING_ACTIONS)[number]['name'];
+
+/** The further actions of a run with expiring locks. */
+const EXPIRING_ACTIONS = [
+  { name: 'expiringLock', weight: 30 },
+  { name: 'extend', weight: 15 },
+  { name: 'releaseOwned', weight: 5 },
+] as const;
 
 export interface GrantMix {
   /** The actions that are enabled in this run, with their weights. */
@@ -31,12 +38,13 @@ export interface GrantMix {
   readonly observePercent: number;
 }
 
-export function drawGrantMix(random: Random): GrantMix {
+export function drawGrantMix(random: Random, hasExpiringLocks: boolean): GrantMix {
+  const actions = GRANT_ACTION_NAMES.filter((name) => name === 'lock' || chance(random, 70)).map((name) => ({
+    name,
+    weight: WEIGHTS[name] * between(random, 1, 4),
+  }));
   return {
-    actions: GRANT_ACTION_NAMES.filter((name) => name === 'lock' || chance(random, 70)).map((name) => ({
-      name,
-      weight: WEIGHTS[name] * between(random, 1, 4),
-    })),
+    actions: hasExpiringLocks ? [...actions, ...EXPIRING_ACTIONS] : actions,
     locks: pick(random, [1, 2, 3]),
     permits: between(random, 2, 4),
     priorities: pick(random, [[0], [0, 0, 1], [-1, 0, 5]]),
@@ -53,7 +61,7 @@ export function drawGrantMix(random: Random): GrantMix {
   };
 }
 
-const WEIGHTS: Readonly<Record<GrantActionName, number>> = {
+const WEIGHTS: Readonly<Record<(typeof GRANT_ACTION_NAMES)[number], number>> = {
   lock: 6,
   tryLock: 2,
   share: 4,

@@ -73,6 +73,8 @@ const ABOUT_GRANTS: Readonly<Record<GrantCall['kind'], readonly ErrorCode[]>> = 
   acquire: ['LEASE_NOT_FOUND', 'INVALID_GRANT', 'GRANT_OWNED'],
   granted: ['GRANT_NOT_FOUND'],
   release: ['GRANT_NOT_FOUND'],
+  extend: [],
+  releaseOwned: [],
   force: ['GRANT_NOT_FOUND'],
   proclaim: ['GRANT_NOT_FOUND'],
   describe: [],
@@ -87,6 +89,9 @@ export function isGrantRefusal(call: GrantCall, code: ErrorCode): boolean {
   if (isGrantDoubt(call, code)) return false;
   // A blocking acquire gets this error when its queued attempt is lost.
   if (kind === 'acquire' && call.isBlocking && code === 'GRANT_NOT_FOUND') return true;
+  // A cluster refuses expiring locks until its leader knows the release of every member.
+  const isOfExpiringLock = 'owner' in call || (kind === 'acquire' && call.request.durationMs !== undefined);
+  if (isOfExpiringLock && code === 'UNIMPLEMENTED') return true;
   // Learners serve no grant calls.
   if (code === 'NOT_ON_LEARNER') return true;
   const isQuestion = kind === 'granted' || kind === 'describe' || kind === 'next';

@@ -5,6 +5,7 @@
 import { seededRandom, type Random } from '../../../../server/lib/random.js';
 import { connectSdk } from './sdk-connect.js';
 import { chance, pickWeighted } from './draw.js';
+import { useExpiringLock } from './sdk-expiring-actions.js';
 import { campaign, observe } from './sdk-grant-election.js';
 import { SdkGrantWorker } from './sdk-grant-worker.js';
 import { type SdkGrantArgs, SdkGrantProcess } from './sdk-grant-process.js';
@@ -12,6 +13,7 @@ import { everything, sdkGrantActions } from './sdk-grant-actions.js';
 
 const PAUSE_MS = 200;
 const PROOF_MS = 20_000;
+const EXPIRING_PERCENT = 70;
 
 export class SdkGrantClient {
   readonly #args: SdkGrantArgs;
@@ -122,10 +124,11 @@ export class SdkGrantClient {
 }
 
 async function play(worker: SdkGrantWorker): Promise<void> {
-  const { mix } = worker.instance.args;
+  const { mix, hasExpiringLocks } = worker.instance.args;
   for (;;) {
     await worker.instance.pause(worker.random.below(2 * mix.thinkMs));
     if (worker.isOver) return;
-    await sdkGrantActions[pickWeighted(worker.random, mix.actions).name](worker);
+    if (hasExpiringLocks && chance(worker.random, EXPIRING_PERCENT)) await useExpiringLock(worker);
+    else await sdkGrantActions[pickWeighted(worker.random, mix.actions).name](worker);
   }
 }

@@ -6,6 +6,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import { SdkGrantClient } from './sdk-grant-client.js';
+import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
 import { hasGrantReads, hasReleaseOps } from '../plan/draw-release-ops.js';
 import { drawSdkGrantMix } from './sdk-grant-mix.js';
 import { GuardedWriteChecker } from './guarded-write-checker.js';
@@ -38,13 +39,14 @@ export class SdkGrantClients {
     const nextClient = (): number => (next += 1);
     const { values } = board;
     const shared = { deps, findings, tally, reported: this.#reported, values, mix, nextClient, known: [] };
+    const features = {
+      hasReleaseOps: hasReleaseOps(plan.seed),
+      hasGrantReads: hasGrantReads(plan.seed),
+      hasExpiringLocks: hasExpiringLocks(plan.seed),
+    };
     this.#clients = Array.from(
       { length: plan.sdkGrantClients },
-      () =>
-        new SdkGrantClient(
-          { ...shared, hasReleaseOps: hasReleaseOps(plan.seed), hasGrantReads: hasGrantReads(plan.seed) },
-          seededRandom(random.below(0x1_0000_0000)),
-        ),
+      () => new SdkGrantClient({ ...shared, ...features }, seededRandom(random.below(0x1_0000_0000))),
     );
   }
 

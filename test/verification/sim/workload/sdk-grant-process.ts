@@ -20,6 +20,7 @@ export interface SdkGrantArgs {
   readonly hasReleaseOps: boolean;
   /** Whether each acquire reads the key that its holders write. */
   readonly hasGrantReads: boolean;
+  readonly hasExpiringLocks: boolean;
   /** Allocates a client ID for the history. Calls with the same ID must not overlap. */
   readonly nextClient: () => number;
   /** Recent grants, newest last, from which the `force` action picks. */
@@ -159,7 +160,8 @@ export class SdkGrantProcess {
       if (end === 'forced') tally.add('sdk grants lost by force');
       if (this.isOver || end === 'lost' || end === 'forced' || deps.held.isLeaseOver(grant.attempt)) return;
       if (clock.now() >= holding.goodUntilMs - 1) return;
-      if (String(grant.signal.reason).includes('a failed transaction')) return;
+      // A jump of the wall clock or a call by owner can move the deadline of an expiring lock.
+      if (/a failed transaction|its duration of|releaseLock was called/.test(String(grant.signal.reason))) return;
       const left = Math.round(holding.goodUntilMs - clock.now());
       const so = `${end === undefined ? 'is held' : 'was released'}, and its lease is good for another ${left} ms`;
       findings.add('sdk-loss', `${who}: token ${grant.token} was reported lost, but it ${so}`);

@@ -30,6 +30,10 @@ export interface Wanted {
   readonly names: readonly string[];
   readonly room: AccessRequest;
   readonly acquire: (options: AcquireOptions) => Promise<Grant | null>;
+  /** Further error codes with which `acquire` may reject. */
+  readonly alsoExpected?: readonly string[];
+  /** Whether the holder of an expiring lock omits the release. Its handle is checked until the process ends. */
+  readonly isLeftToExpire?: boolean;
 }
 
 export class SdkGrantWorker {
@@ -103,6 +107,7 @@ export class SdkGrantWorker {
     const holding = this.instance.hold(this.#who, wanted.names, grant, wanted.room.mode === 'exclusive');
     await this.work(holding, grant);
     holding.isBusy = false;
+    if (wanted.isLeftToExpire === true) return;
     if (options.lease !== undefined && chance(this.random, 30)) await this.#revoke(holding, options.lease);
     else await this.#release(holding, grant);
     this.instance.args.deps.held.untrack(holding);
@@ -160,7 +165,8 @@ export class SdkGrantWorker {
     }
   }
 
-  async #asked({ what, names, room, acquire }: Wanted, options: AcquireOptions): Promise<Grant | undefined> {
+  async #asked(wanted: Wanted, options: AcquireOptions): Promise<Grant | undefined> {
+    const { what, names, room, acquire, alsoExpected = [] } = wanted;
     const { instance } = this;
     const { deps, findings, tally } = instance.args;
     const { clock } = instance.process;
@@ -185,7 +191,7 @@ export class SdkGrantWorker {
       );
     } catch (error) {
       checkTimeout();
-      instance.rejected(`${this.#who} ${what}`, error);
+      instance.rejected(`${this.#who} ${what}`, error, ...alsoExpected);
       tally.add('sdk grants not acquired');
     }
     return undefined;
@@ -210,7 +216,10 @@ export class SdkGrantWorker {
       if (wasHeld === (end === 'released')) return;
       // The lease expired locally, or the closing client revoked it, before the cluster's response arrived.
       const hasLeaseEnded = instance.isOver || instance.process.clock.now() >= holding.goodUntilMs - 1;
-      if (!wasHeld && (grant.signal.aborted || hasLeaseEnded)) return;
+      // During a suspend, the lease can end in the cluster while the process's clock stands still.
+      if (!wasHeld && (grant.signal.aborted || hasLeaseEnded || deps.held.isLeaseOver(grant.attempt))) return;
+      // A call by owner can end the handle of an expiring lock before `goodUntilMs`.
+      if (!wasHeld && grant.owner !== undefined && grant.heldOn.endCause !== 'it was released') return;
       findings.add(
         'sdk-release',
         `${holding.who}: the release of token ${grant.token} says ${wasHeld}, the log ${end}`,

@@ -14,9 +14,11 @@ import type {
 import type { Header, RequestOptions } from '../../../../server/member/member.js';
 import type {
   GrantAcquireCommand,
+  GrantExtendCommand,
   GrantForceCommand,
   GrantProclaimCommand,
   GrantReleaseCommand,
+  GrantReleaseOwnedCommand,
 } from '../../../../server/state/model/command.js';
 import type { Call, KvEndpoint } from './kv-endpoint.js';
 import type { ServedGrants } from './served-grants.js';
@@ -29,6 +31,8 @@ export interface GrantTarget
   extends Pick<GrantMember, 'acquire' | 'release' | 'proclaim' | 'force' | 'granted' | 'describe' | 'next'> {
   /** Like `acquire`, but a request that may wait resolves only once it is granted. */
   attain: GrantMember['acquire'];
+  extend(command: GrantExtendCommand, options?: RequestOptions): Promise<Answer & { readonly token: number }>;
+  releaseOwned(command: GrantReleaseOwnedCommand, options?: RequestOptions): ReturnType<GrantMember['release']>;
 }
 
 export class GrantEndpoint implements GrantTarget {
@@ -52,6 +56,14 @@ export class GrantEndpoint implements GrantTarget {
 
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }> {
     return this.#call('grantRelease', options, (local) => this.#served.release(command, local));
+  }
+
+  extend(command: GrantExtendCommand, options?: RequestOptions): ReturnType<GrantTarget['extend']> {
+    return this.#call('grantExtend', options, (local) => this.#served.extend(command, local));
+  }
+
+  releaseOwned(command: GrantReleaseOwnedCommand, options?: RequestOptions): ReturnType<GrantTarget['releaseOwned']> {
+    return this.#call('grantReleaseOwned', options, (local) => this.#served.releaseOwned(command, local));
   }
 
   proclaim(command: GrantProclaimCommand, options?: RequestOptions): Promise<Answer> {

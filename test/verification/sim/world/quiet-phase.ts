@@ -11,6 +11,7 @@ import type { ConfState, NodeId } from '../../../../server/raft/types.js';
 import { pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
 import type { Faults } from './faults.js';
 import type { Incarnation, Running } from './host.js';
+import { DURATIONS_MS, hasExpiringLocks } from '../plan/draw-expiring-locks.js';
 import { possibleConfs } from '../checks/possible-confs.js';
 import { describeMembers } from '../checks/reference-state.js';
 import { drawCut } from '../../../../testing/virtual/disk.js';
@@ -56,6 +57,7 @@ export class QuietPhase {
       () => this.#alarmsEnd(workload),
       () => this.#allAnswer(workload),
       () => this.#leasesEnd(),
+      () => this.#durationsEnd(),
       () => this.#lockDelaysEnd(),
       () => this.#allIdle(),
       () => this.#allEqual(),
@@ -226,6 +228,21 @@ export class QuietPhase {
     return (await this.#world.until(() => !isLeft(), maxMs, 20))
       ? undefined
       : 'some leases are past their TTL and have not expired';
+  }
+
+  /** Waits until all expiring locks end. A waiter with a long lease can get such a lock, also after a lock-delay. */
+  async #durationsEnd(): Promise<string | undefined> {
+    const { durations, grants } = this.#world.checks;
+    const maxMs = (Math.max(...DURATIONS_MS) + LEASE_LATE_MS_MAX) / SLOWEST_CLOCK;
+    if (durations === undefined || !hasExpiringLocks(this.#world.plan.seed)) return undefined;
+    while (durations.tokens.length + grants.bars > 0) {
+      const held = durations.tokens;
+      const haveEnded = (): boolean => !durations.tokens.some((token) => held.includes(token));
+      if (!(await this.#world.until(haveEnded, maxMs, 20))) return 'expiring locks do not end';
+      const problem = await this.#lockDelaysEnd();
+      if (problem !== undefined) return problem;
+    }
+    return undefined;
   }
 
   /** Waits until all lock-delays end. The leader must keep advancing cluster time while one is active. */

@@ -9,6 +9,7 @@ import {
   GrantDescribeRequest,
   GrantDescribeResponse,
   type GrantEntry as WireEntry,
+  GrantExtendRequest,
   GrantForceRequest,
   GrantForceResponse,
   GrantMode,
@@ -17,6 +18,7 @@ import {
   GrantProclaimRequest,
   GrantProclaimResponse,
   type GrantQueue,
+  GrantReleaseOwnedRequest,
   GrantReleaseRequest,
   GrantReleaseResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
@@ -38,9 +40,11 @@ import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
 import { UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
 import type {
   GrantAcquireCommand,
+  GrantExtendCommand,
   GrantForceCommand,
   GrantProclaimCommand,
   GrantReleaseCommand,
+  GrantReleaseOwnedCommand,
 } from '../../../../server/state/model/command.js';
 import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
@@ -87,10 +91,11 @@ export class ServedGrants {
   /** Acquires a grant. A request that may wait resolves only once it is granted. */
   async acquire(command: GrantAcquireCommand, options: RequestOptions): Promise<AcquireReply> {
     const { kind: _kind, mayWait, mode, names, metadata, value, ...rest } = command;
+    const exclusive = command.durationMs === undefined ? GrantMode.EXCLUSIVE : GrantMode.EXPIRING;
     const request = GrantAcquireRequest.encode({
       ...rest,
       names: names.map(bytesFrom),
-      mode: mode === 'exclusive' ? GrantMode.EXCLUSIVE : GrantMode.SHARED,
+      mode: mode === 'exclusive' ? exclusive : GrantMode.SHARED,
       metadata: bytesFrom(metadata),
       value: bytesFrom(value),
       noWait: !mayWait,
@@ -104,6 +109,18 @@ export class ServedGrants {
   async release({ attempt, to }: GrantReleaseCommand, options: RequestOptions) {
     const request = GrantReleaseRequest.encode({ attempt, to }).finish();
     const { header, released } = GrantReleaseResponse.decode(await this.#call('Release', request, options));
+    return { header: headerFrom(header), released };
+  }
+
+  async extend({ name, owner, durationMs }: GrantExtendCommand, options: RequestOptions) {
+    const request = GrantExtendRequest.encode({ name: bytesFrom(name), owner, durationMs }).finish();
+    const { header, token } = GrantAcquireResponse.decode(await this.#call('Extend', request, options));
+    return { header: headerFrom(header), token: Number(token) };
+  }
+
+  async releaseOwned({ name, owner }: GrantReleaseOwnedCommand, options: RequestOptions) {
+    const request = GrantReleaseOwnedRequest.encode({ name: bytesFrom(name), owner }).finish();
+    const { header, released } = GrantReleaseResponse.decode(await this.#call('ReleaseOwned', request, options));
     return { header: headerFrom(header), released };
   }
 

@@ -95,7 +95,10 @@ export interface Holding {
   isBusy: boolean;
 }
 
-/** How a grant ended in the committed log. */
+/** The owner ID with which several SDK processes extend and release expiring locks. Every other ID has one process. */
+export const SHARED_OWNER = 'shared';
+
+/** How a grant ended in the committed log. `forced` is any end of which the holder's process cannot know in advance. */
 export type HeldEnd = 'released' | 'forced' | 'lost';
 
 /** The access that an acquire request needs on one name. */

@@ -570,6 +570,7 @@ export class World {
     const { heartbeatMs, electionMs, seed } = this.plan;
     return {
       clockRateOf: (id) => this.hosts.get(id)?.clockRate ?? 1000,
+      fastestRate: () => this.fastestRate,
       resumedAtMs: (id) => this.hosts.get(id)?.incarnation?.process.resumedAtMs ?? -Infinity,
       heartbeatMs,
       electionMs,

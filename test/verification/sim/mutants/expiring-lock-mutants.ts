@@ -1,0 +1,56 @@
+/** Mutants of expiring locks. Those of the leader's clock leave the state machine intact, so only true time exposes them. */
+import { BACKUP_SEEDS } from '../plan/draw-restore.js';
+import { EXPIRING_LOCKS } from './focus.js';
+import type { Mutant } from './mutant.js';
+
+const CLUSTER_TIME = 'node/propose/cluster-time.ts';
+
+export const EXPIRING_LOCK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'expiring lock: a new leader adds the time that its predecessor may have lost',
+    hazard: 'A lock ends up to a second early after a leader change.',
+    replacements: [
+      {
+        file: CLUSTER_TIME,
+        find: '{ term: raft.term, advancedTo: now, index: 0 }',
+        replace: '{ term: raft.term, advancedTo: now - EXPIRING_PERIOD_MS, index: 0 }',
+      },
+    ],
+  },
+  {
+    name: 'expiring lock: the leader ignores durations',
+    hazard: 'A lock starts and ends only with the periodic advance of cluster time, up to 30 s late.',
+    replacements: [
+      { file: CLUSTER_TIME, find: 'grants.hasExpiringHolders ? EXPIRING_PERIOD_MS : ', replace: '' },
+      {
+        file: 'state/grant/grant-table.ts',
+        find: '    if (this.#expiring.needsClusterTime(timeMs)) return true;\n',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'expiring lock: the handle ignores a shorter extension in flight',
+    focus: { ...EXPIRING_LOCKS, clients: 'sdkGrantClients' },
+    hazard: 'A holder passes assertHeld after its own extension has ended the lock.',
+    replacements: [
+      {
+        file: 'client/recipes/locks/owned-locks.ts',
+        find: 'handle?.duration.extending(requested.validity);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'expiring lock: a restore keeps the deadline',
+    focus: { from: BACKUP_SEEDS.from, isNarrow: true },
+    hazard: 'A lock that was extended after the backup ends early.',
+    replacements: [
+      {
+        file: 'backup/restored-locks.ts',
+        find: 'isHeld(holder) ? withDuration(holder, holder.durationMs) : holder',
+        replace: 'isHeld(holder) && false ? withDuration(holder, holder.durationMs) : holder',
+      },
+    ],
+  },
+];
