@@ -7,8 +7,9 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { build, type Plugin } from 'esbuild';
 import type * as Sdk from '../../../client/index.js';
 import { cacheFolder } from '../../harness/cached-folder.js';
 import { npmEnvironment } from '../../harness/package.js';
@@ -82,6 +83,36 @@ export async function releasedSdk(commit: Release): Promise<typeof Sdk> {
     await compile(client, folder);
   });
   return (await import(join(client, 'dist/index.js'))) as typeof Sdk;
+}
+
+/** Bundles a source file of a release from 0.9.0 on, such as `ctl/main.ts`, and returns the path of the bundle. */
+export async function releasedBundle(commit: Release, file: string): Promise<string> {
+  const root = resolve(await buildRelease(commit), '../../..');
+  // The programs read their version from `../package.json`.
+  const place = join(root, dirname(file), `${basename(file, '.ts')}-bundle`);
+  // The release has installed only its server's workspaces.
+  const common: Plugin = {
+    name: 'common',
+    setup: (bundler) =>
+      bundler.onResolve({ filter: /^#common\// }, ({ path, kind }) =>
+        bundler.resolve(`./${path.slice(1)}`, { resolveDir: root, kind }),
+      ),
+  };
+  await cacheFolder(place, async (folder) => {
+    await build({
+      entryPoints: [join(root, file)],
+      outfile: join(folder, 'bundle.js'),
+      bundle: true,
+      platform: 'node',
+      format: 'esm',
+      banner: { js: "const require = (await import('node:module')).createRequire(import.meta.url);" },
+      alias: { '@quorate/client': join(root, 'client') },
+      conditions: ['quorate-source'],
+      nodePaths: [join(repository, 'node_modules')],
+      plugins: [common],
+    });
+  });
+  return join(place, 'bundle.js');
 }
 
 async function checkOut(commit: Release, folder: string): Promise<void> {
