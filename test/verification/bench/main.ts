@@ -24,6 +24,7 @@
  * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
  * npm run bench -- advisory [--seconds 0.5] [--rounds 5] [--warm-up 10]
  * npm run bench -- expiry [--keys 1000000]
+ * npm run bench -- duration [--rounds 9]
  * npm run bench -- history [--heap 512]
  * npm run bench -- crash [--only rocksdb|etcd]
  * npm run bench -- tls|auth [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512]
@@ -61,6 +62,7 @@ import type { Contender, Detour } from './contender.js';
 import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
 import { countingReport } from './counting.js';
 import { DelayedNetwork } from './delayed-network.js';
+import { runDuration } from './duration.js';
 import { runExpiry } from './expiry.js';
 import { runExploreCost } from './explore-cost.js';
 import { holderReport, leaderReport } from './failover.js';
@@ -242,6 +244,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
         );
   },
   expiry: async () => console.log(await runExpiry(positive('keys', values.keys ?? '1000000'), nodeArgs)),
+  duration: async () => console.log(await runDuration(positive('rounds', values.rounds ?? '9'), nodeArgs)),
   history: async () => console.log(await runHistory(positive('heap', values.heap ?? '512'), nodeArgs)),
   async crash() {
     const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
