@@ -86,7 +86,7 @@ async function waitForLock(calls: Calls, deps: LockDeps, request: ExpiringReques
     const token = await sendAcquire(calls, fields, waitMs);
     if (token === 0n) return undefined;
     const extension = { kind: 'grantExtend', name: byteStringFrom(names.own), owner, durationMs: ttl * 1_000 } as const;
-    const extended = await grants.acquire(extension, { caller }).catch(rethrowAsReleased);
+    const extended = await grants.acquire({ ...extension, token: Number(token) }, { caller }).catch(rethrowAsReleased);
     if (BigInt(extended.token) !== token) throw new QuorateError('GRANT_NOT_FOUND');
     held = { attempt: fields.attempt, token };
     return held;
