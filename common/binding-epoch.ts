@@ -3,3 +3,9 @@
  * the stream, 1 or 2. Older members forward an epoch unchanged, whereas they would drop a new field.
  */
 export const PAIR_MARK = '/';
+
+/**
+ * Part of the epoch of a lease with an outage grace, if the leader ends that lease early only with a witness. Leaders up
+ * to 0.9.0 would end it after any disconnect, so the client does not bind such a lease to an epoch without this mark.
+ */
+export const WITNESS_MARK = 'w';

@@ -30,10 +30,10 @@ export function leaseWarning(event: LeaseEvent): string | undefined {
     case 'leaseRenewed':
       return undefined;
     case 'leaseAtRisk': {
-      const cause = event.isDisconnected
-        ? 'its connection broke, and the grace period of releaseOnDisconnect ends'
-        : `its keepalive is overdue, and ${event.outageGraceMs ? `its outageGrace of ${event.outageGraceMs} ms starts` : 'it expires'}`;
-      return `lease ${event.lease} is at risk: ${cause} in ${Math.round(event.remainingMs)} ms`;
+      const cause = event.isDisconnected ? 'its connection broke' : 'its keepalive is overdue';
+      const end = event.isDisconnected ? 'the grace period of releaseOnDisconnect ends' : 'it expires';
+      const next = event.outageGraceMs ? `its outageGrace of ${event.outageGraceMs} ms starts` : end;
+      return `lease ${event.lease} is at risk: ${cause}, and ${next} in ${Math.round(event.remainingMs)} ms`;
     }
     case 'leaseLost':
       return `lease ${event.lease} is lost: it expired in an outage or behind a blocked event loop, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`;

@@ -53,6 +53,9 @@ const NO_DELAY_WARNING = 'a lease is revoked without its lock-delay, because the
 const UNBOUND_WARNING =
   'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
   'the member runs in this process, or it has reached its limit of such leases';
+const UNBOUND_IN_GRACE_WARNING =
+  'releaseOnDisconnect has no effect, so only outageGrace applies: the leader is etcd or older than Quorate 0.10.0, ' +
+  'the cluster cannot reach feature level 8, the member runs in this process, or it has reached its limit of such leases';
 const NO_OUTAGE_GRACE_WARNING =
   'outageGrace applies only in this client: the server is etcd, or the cluster cannot reach feature level 8, ' +
   'so the leader does not wait for clients after an outage';
@@ -152,7 +155,7 @@ export class Lease implements AsyncDisposable {
     return this.#outage !== undefined && this.state === 'atRisk';
   }
 
-  /** @internal @hidden How many renewals have succeeded only after the TTL. */
+  /** @internal @hidden How many renewals have succeeded only after the TTL or the grace period of a disconnect. */
   get lapses(): number {
     return this.#kept.lapses;
   }
@@ -197,7 +200,7 @@ export class Lease implements AsyncDisposable {
     return this.#givenUpAt !== undefined && this.#args.deps.clock.now() - this.#givenUpAt >= ms;
   }
 
-  /** @internal Whether the grace period is running. */
+  /** @internal Whether the grace period of a disconnect has started, and no renewal has succeeded since. */
   get isDisconnected(): boolean {
     return this.#kept.isDisconnected;
   }
@@ -430,19 +433,19 @@ export class Leases {
     if (outage?.isStored === false) warnOnce(this.#deps.logger, NO_OUTAGE_GRACE_WARNING, NO_OUTAGE_GRACE_WARNING);
     const bound = createDeferred<void>();
     const report = (event: LeaseEvent): void => this.#onEvent(event, pooled?.isUnused());
+    const atRisk = { kind: 'leaseAtRisk', lease: id, ...(outageGraceMs && { outageGraceMs }) } as const;
+    const unboundWarning = outage === undefined ? UNBOUND_WARNING : UNBOUND_IN_GRACE_WARNING;
     const kept: HeldLease = this.#keeper.keep(granted, {
       onBinding: (isBound) => {
-        if (!isBound) warnOnce(this.#deps.logger, UNBOUND_WARNING, UNBOUND_WARNING);
+        if (!isBound) warnOnce(this.#deps.logger, unboundWarning, unboundWarning);
         bound.resolve();
       },
-      onDisconnected: () =>
-        report({ kind: 'leaseAtRisk', lease: id, remainingMs: kept.remainingMs, isDisconnected: true }),
+      onDisconnected: () => report({ ...atRisk, remainingMs: kept.remainingMs, isDisconnected: true }),
       onRenewed: (marginMs) => {
         lease.onRenewed();
         this.#onRenewed(kept, marginMs);
       },
-      onRisk: (remainingMs) =>
-        report({ kind: 'leaseAtRisk', lease: id, remainingMs, ...(outageGraceMs && { outageGraceMs }) }),
+      onRisk: (remainingMs) => report({ ...atRisk, remainingMs }),
       onLost: () => {
         report({ kind: 'leaseLost', lease: id });
         const hasLocks = !lease.locks.isEmpty;

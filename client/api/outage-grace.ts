@@ -1,6 +1,7 @@
 /**
- * Confirms a lease with `outageGrace` after a lapse, which is a TTL without a renewal. The next renewal proves only the
- * lease. A steal or a forced release leaves the lease alive, so the cluster must also check each token on it.
+ * Confirms a lease with `outageGrace` after a lapse: a TTL or a disconnect's grace period without a renewal. The next
+ * renewal proves only the lease. A steal or a forced release leaves the lease alive, so the cluster must also check each
+ * token on it.
  */
 import type { CallOptions } from '../calls/caller.js';
 import { retryLoop } from '../calls/retry-loop.js';

@@ -8,6 +8,9 @@ export interface DisconnectOptions {
    * Ends the lease before its TTL if the client's connection closes, as when its process is killed, and the client does
    * not renew through any member within `grace` milliseconds (100 to 60,000; `true` means 500). A live client whose
    * connection breaks must also renew within that time, or it loses the lease. Default: false.
+   *
+   * With `outageGrace`, such a client is at risk instead, and continues. The cluster then ends the lease early only while
+   * another client stays connected, and at the earliest after a second.
    */
   readonly releaseOnDisconnect?: boolean | { readonly grace: number } | undefined;
 }

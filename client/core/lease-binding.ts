@@ -6,7 +6,7 @@
  * The leader starts the grace period when all streams of its newest renewal have broken. Any renewal since the last
  * acknowledged one may be that renewal, so the client tracks them all.
  */
-import { PAIR_MARK } from '#common/binding-epoch.js';
+import { PAIR_MARK, WITNESS_MARK } from '#common/binding-epoch.js';
 
 /** `unsupported`: the cluster has renewed the lease, but will ignore a disconnect. `pending`: another renewal is needed. */
 export type BindingState = 'pending' | 'bound' | 'unsupported';
@@ -27,6 +27,7 @@ interface Bond<Stream> {
 
 export class LeaseBinding<Stream extends object> {
   readonly reconnectMs: number;
+  readonly #needsWitness: boolean;
   #sequence = 0n;
   #acknowledged = 0n;
   /** The epoch in the response to the newest acknowledged renewal, or '' if it had none. */
@@ -37,7 +38,9 @@ export class LeaseBinding<Stream extends object> {
   /** The renewals that can still start the grace period, oldest first. Each acknowledgment removes the older ones. */
   #bonds: readonly Bond<Stream>[] = [];
 
-  constructor(reconnectMs: number) {
+  /** `needsWitness` is set for a lease with `outageGrace`. */
+  constructor(reconnectMs: number, needsWitness = false) {
+    this.#needsWitness = needsWitness;
     this.reconnectMs = reconnectMs;
   }
 
@@ -81,7 +84,9 @@ export class LeaseBinding<Stream extends object> {
   }
 
   /** Handles the response on `stream` to the renewal `sequence`. */
-  answered(stream: Stream, sequence: bigint, epoch: string | undefined): BindingState {
+  answered(stream: Stream, sequence: bigint, offered: string | undefined): BindingState {
+    const isUsable = !this.#needsWitness || offered?.includes(WITNESS_MARK) === true;
+    const epoch = isUsable ? offered : undefined;
     this.#bindable.set(stream, epoch !== undefined);
     if (sequence < this.#acknowledged) return 'pending';
     this.#acknowledged = sequence;

@@ -96,9 +96,13 @@ export class LeaseDeadline {
 
   /** The monotonic time from which the cluster may have ended the lease. */
   get expiresAt(): number {
-    const ttlEndsAt = this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT);
-    if (this.disconnectedAt === undefined) return ttlEndsAt;
-    return Math.min(ttlEndsAt, this.disconnectedAt.now + this.#reconnectMs);
+    if (this.disconnectedAt === undefined) return this.ttlEndsAt;
+    return Math.min(this.ttlEndsAt, this.disconnectedAt.now + this.#reconnectMs);
+  }
+
+  /** Like `expiresAt`, but ignores a disconnect. */
+  get ttlEndsAt(): number {
+    return this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT);
   }
 
   #remaining(at: Moment): number {

@@ -1,14 +1,14 @@
 /** The option `outageGrace`, which leases, locks and workers share. */
-import { type DisconnectOptions, reconnectMsOf } from './disconnect-options.js';
 import { checkInteger } from './numbers.js';
-import { invalidArgument, QuorateError } from './quorate-error.js';
+import { QuorateError } from './quorate-error.js';
 
 /** The option that lets fenced work continue while the cluster is unreachable. */
 export interface OutageOptions {
   /**
    * For how many milliseconds after its TTL an unrenewed lease is at risk instead of lost, up to a day. Meanwhile, no
    * signal aborts and fenced writes continue, but `assertHeld` throws, because another process may have taken over. Use
-   * it only for fenced or idempotent work. It excludes `releaseOnDisconnect`. Default: 0.
+   * it only for fenced or idempotent work. With `releaseOnDisconnect`, it also starts when the grace period of a
+   * disconnect ends. Default: 0.
    */
   readonly outageGrace?: number | undefined;
 }
@@ -18,14 +18,10 @@ const OUTAGE_GRACE_MS_MAX = 86_400_000;
 const IN_GRACE = Symbol.for('@quorate/client/in-outage-grace');
 
 /** Returns the outage grace in milliseconds, or undefined if the option is off. Throws INVALID_ARGUMENT. */
-export function outageGraceOf(options: OutageOptions & DisconnectOptions): number | undefined {
-  const { outageGrace } = options;
+export function outageGraceOf({ outageGrace }: OutageOptions): number | undefined {
   if (outageGrace === undefined || outageGrace === 0) return undefined;
   checkInteger('outageGrace, in milliseconds,', outageGrace, 0, OUTAGE_GRACE_MS_MAX);
-  if (reconnectMsOf(options) === undefined) return outageGrace;
-  throw invalidArgument(
-    `outageGrace (${outageGrace}) cannot be combined with releaseOnDisconnect, which ends the lease when an outage begins`,
-  );
+  return outageGrace;
 }
 
 /** Returns the LEASE_AT_RISK error of a lease in its outage grace. */

@@ -19,13 +19,13 @@ import { buildRelease, needsHistory } from '../compatibility/released/old-releas
 const TTL_MS = 3_600_000;
 /** Acquires a lock, waits for the two renewals that bind its lease, and exits with code 3 when it loses the lock. */
 const HOLDER = `
-  const { endpoints, options, name, grace } = JSON.parse(process.argv[1]);
+  const { endpoints, options, name, grace, outageGrace, renewalsWanted } = JSON.parse(process.argv[1]);
   const { subscribe } = await import('node:diagnostics_channel');
   const { connect } = await import(${JSON.stringify(resolve(import.meta.dirname, '../../client/dist/index.js'))});
   let renewals = 0;
-  const bound = new Promise((done) => subscribe('quorate:lease', ({ kind }) => kind === 'leaseRenewed' && ++renewals === 2 && done()));
+  const bound = new Promise((done) => subscribe('quorate:lease', ({ kind }) => kind === 'leaseRenewed' && ++renewals === renewalsWanted && done()));
   const client = await connect(endpoints, { ...options, connectTimeout: 60_000 });
-  const lock = await client.mutex(name).acquire({ ttl: ${TTL_MS}, releaseOnDisconnect: { grace } });
+  const lock = await client.mutex(name).acquire({ ttl: ${TTL_MS}, releaseOnDisconnect: { grace }, outageGrace });
   lock.signal.addEventListener('abort', () => process.exit(3));
   await bound;
   console.log('held');
@@ -36,13 +36,15 @@ async function startHolder(
   name: string,
   options: ConnectOptions,
   grace = 500,
+  outageGrace = 0,
+  renewalsWanted = 2,
 ): Promise<ChildProcess> {
   const args = [
     '--no-warnings',
     '--input-type=module',
     '-e',
     HOLDER,
-    JSON.stringify({ endpoints, options, name, grace }),
+    JSON.stringify({ endpoints, options, name, grace, outageGrace, renewalsWanted }),
   ];
   const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   onTestFinished(() => void holder.kill('SIGKILL'));
@@ -146,6 +148,68 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
         await client.mutex(`${at}`).acquire({ timeout: 1_000 });
       }
     }));
+});
+
+describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect and outageGrace', () => {
+  const OUTAGE_GRACE_MS = 600_000;
+  /** The TTL applies to a holder that dies while it binds its lease to the second member. No event reports that step. */
+  const PAIRING_MS = 3_000;
+
+  it.each(['loop', 'worker'] as const)(
+    'outlasts a crash of all members, and is replaced by a standby after SIGKILL (leaseRenewer: %s)',
+    (leaseRenewer) =>
+      withCluster({ program: 'quorate' }, async (cluster) => {
+        const endpoints = endpointsOf(cluster);
+        const survivor = await startHolder(endpoints, 'a', { leaseRenewer }, 500, OUTAGE_GRACE_MS);
+        await Promise.all(cluster.members.map((member) => (member.kill(), member.exited())));
+        await delay(2_000);
+        await Promise.all(cluster.members.map((member) => member.start()));
+        await cluster.untilSettled();
+        const standby = await connected(endpoints);
+        const holder = await startHolder(endpoints, 'b', { leaseRenewer }, 500, OUTAGE_GRACE_MS);
+        const acquiring = standby.mutex('b').acquire({ timeout: 60_000 });
+        await delay(PAIRING_MS);
+        const killedAt = performance.now();
+        holder.kill('SIGKILL');
+        await acquiring;
+        const takeoverMs = performance.now() - killedAt;
+        expect(takeoverMs).toBeGreaterThanOrEqual(1_000);
+        if (isNightly) expect(takeoverMs).toBeLessThan(2_000);
+        expect([survivor.exitCode, await standby.mutex('a').tryAcquire()]).toEqual([null, null]);
+      }),
+  );
+
+  it.runIf(needsHistory())('has only outageGrace under a leader of 0.9.0, and both under a newer one', async () =>
+    withCluster({ program: 'quorate', main: await buildRelease('285f7154') }, async (cluster) => {
+      const endpoints = endpointsOf(cluster);
+      const [upgraded = expect.unreachable()] = cluster.members;
+      do {
+        await upgraded.stop();
+        await cluster.untilLeadership();
+        await upgraded.start(quorateMain);
+      } while ((await cluster.untilSettled()).leader === upgraded);
+      const warnings: string[] = [];
+      const standby = await connected(endpoints, {
+        logger: { ...silentLogger, warn: (text) => void warnings.push(text) },
+      });
+      const lease = await standby.lease.grant({ ttl: TTL_MS, releaseOnDisconnect: true, outageGrace: OUTAGE_GRACE_MS });
+      await expect.poll(() => warnings.join()).toContain('only outageGrace applies');
+      // An unbound lease gets no second renewal before a third of its TTL.
+      const unbound = await startHolder(endpoints, 'a', {}, 500, OUTAGE_GRACE_MS, 1);
+      unbound.kill('SIGKILL');
+      await delay(3_000);
+      expect([lease.state, await standby.mutex('a').tryAcquire()]).toEqual(['held', null]);
+
+      const members = await standby.admin.members.list();
+      await standby.admin.members.moveLeader(members.find(({ name }) => name === upgraded.name)?.id ?? '');
+      await cluster.untilSettled();
+      const oldEndpoints = endpoints.slice(1);
+      const bound = await startHolder(oldEndpoints, 'b', {}, 500, OUTAGE_GRACE_MS);
+      await delay(PAIRING_MS);
+      bound.kill('SIGKILL');
+      await standby.mutex('b').acquire({ timeout: 60_000 });
+    }),
+  );
 });
 
 describe('the client warns that releaseOnDisconnect has no effect', () => {

@@ -24,9 +24,9 @@ export interface HeldLease {
   readonly state: LeaseState;
   readonly remainingMs: number;
   readonly ttlMs: number;
-  /** Whether the grace period of `releaseOnDisconnect` is running. */
+  /** Whether the grace period of `releaseOnDisconnect` has started, and no renewal has succeeded since. */
   readonly isDisconnected: boolean;
-  /** How many renewals have succeeded only after the TTL. */
+  /** How many renewals have succeeded only after the TTL or the grace period of a disconnect. */
   readonly lapses: number;
 }
 
@@ -78,7 +78,7 @@ export class KeptLease implements HeldLease {
     this.id = id;
     this.hasOutageGrace = outageGraceMs !== undefined;
     this.#deadline = new LeaseDeadline(sent, ttlMs, reconnectMs, outageGraceMs);
-    this.binding = reconnectMs === undefined ? undefined : new LeaseBinding(reconnectMs);
+    this.binding = reconnectMs === undefined ? undefined : new LeaseBinding(reconnectMs, this.hasOutageGrace);
     this.#acknowledged = sent;
     this.#clock = clock;
     this.#events = events;
@@ -103,6 +103,15 @@ export class KeptLease implements HeldLease {
     return this.#deadline.disconnectedAt !== undefined;
   }
 
+  /** Whether the grace period of a disconnect is running. An outage grace may follow, which is too long for fast retries. */
+  get isReconnecting(): boolean {
+    return this.isDisconnected && !this.isInOutageGrace;
+  }
+
+  get isInOutageGrace(): boolean {
+    return this.hasOutageGrace && this.#clock.now() >= this.#deadline.expiresAt;
+  }
+
   get isOver(): boolean {
     return this.#isOver;
   }
@@ -121,8 +130,9 @@ export class KeptLease implements HeldLease {
   /** The longest delay between two new streams that leaves this lease several tries. Infinity unless it is overdue. */
   get retryMsMax(): number {
     const overdueRetryMs = this.ttlMs / 12;
-    if (this.isDisconnected)
-      return this.binding === undefined ? overdueRetryMs : Math.min(overdueRetryMs, this.binding.reconnectMs / 3);
+    if (this.isReconnecting && this.binding !== undefined)
+      return Math.min(overdueRetryMs, this.binding.reconnectMs / 3);
+    if (this.isDisconnected) return overdueRetryMs;
     // Timers of Node.js can fire a millisecond early.
     const isOverdue = this.#clock.now() + 2 >= this.#deadline.renewAt + this.responseTimeoutMs;
     return isOverdue ? overdueRetryMs : Infinity;
@@ -130,14 +140,17 @@ export class KeptLease implements HeldLease {
 
   /** The next deadline. An outage grace has one per TTL, because the leader waits that long for returning clients. */
   get deadlineAt(): number {
-    const { expiresAt, lostAt, ttlMs } = this.#deadline;
-    return Math.min(lostAt, expiresAt + ttlMs * Math.max(0, Math.ceil((this.#clock.now() - expiresAt) / ttlMs)));
+    const { expiresAt, ttlEndsAt, lostAt, ttlMs } = this.#deadline;
+    if (!this.isInOutageGrace) return Math.min(lostAt, expiresAt);
+    return Math.min(lostAt, ttlEndsAt + ttlMs * Math.ceil((this.#clock.now() - ttlEndsAt) / ttlMs));
   }
 
   /** When the lease needs a fresh connection, if no stream has renewed it by then. */
   get dialAt(): number {
-    const since = this.#deadline.disconnectedAt ?? this.#acknowledged;
-    return freshDialAt(this.deadlineAt, this.#deadline.expiresAt - since.now);
+    const { disconnectedAt, expiresAt, ttlEndsAt } = this.#deadline;
+    if (this.isReconnecting && disconnectedAt !== undefined)
+      return freshDialAt(this.deadlineAt, expiresAt - disconnectedAt.now);
+    return freshDialAt(this.deadlineAt, ttlEndsAt - this.#acknowledged.now);
   }
 
   /** Starts the timers after a grant or a renewal. */
@@ -194,7 +207,11 @@ export class KeptLease implements HeldLease {
     if (this.isDisconnected && this.state === 'lost') return;
     const state = binding && this.binding?.answered(stream, binding.sequence, epoch);
     // Only a renewal that is newer than those on the broken streams ends the grace period.
-    if (this.binding?.isBroken === true) return;
+    if (this.binding?.isBroken === true) {
+      // An older renewal can still end a lapse of the TTL, after which the lease's locks need a confirmation.
+      if (marginMs === 0 && this.remainingMs > 0) this.lapses += 1;
+      return;
+    }
     if (this.isDisconnected || (sent !== this.#acknowledged && sent.now >= this.#acknowledged.now)) {
       this.#deadline.disconnectedAt = undefined;
       this.isRenewing = false;

@@ -92,7 +92,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
         else this.#former.set(stream, new Set(leases));
       },
       delayMsMax: (hasLinks) => {
-        if (!hasLinks && [...this.#bound].some((lease) => lease.isDisconnected)) return RECONNECT_RETRY_MS;
+        if (!hasLinks && [...this.#bound].some((lease) => lease.isReconnecting)) return RECONNECT_RETRY_MS;
         return this.leases.reduce((least, lease) => Math.min(least, lease.retryMsMax), Infinity);
       },
       // The other leases share the dial of the lease that expires first.
@@ -217,8 +217,10 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       else if (isStall(this.#gapMs, lease)) this.#renewAfterStall(lease);
       else if (lease.isRenewing && isOpening && !isBound) this.#renewOnSession(lease);
     }
-    if (![...this.#bound].some(({ binding }) => binding?.allowsPair)) this.#streams.setSpare(false);
-    this.#refreshToken();
+    // A spare stream and logins only prepare for a disconnect. In a long outage, they would double the client's dials.
+    const guarded = [...this.#bound].filter((lease) => !lease.isInOutageGrace);
+    if (!guarded.some(({ binding }) => binding?.allowsPair)) this.#streams.setSpare(false);
+    if (guarded.length > 0) this.#refreshToken();
     if (this.#leases.size === 0) this.#becomeIdle();
     else this.#scheduleCheck(intervalMs);
   }
@@ -243,7 +245,6 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     const { tokens, logger } = this.#options;
     const now = this.#clock.now();
     if (now < this.#nextLoginAt || tokens.metadata()['token'] === undefined) return;
-    if (this.#bound.size === 0) return;
     this.#nextLoginAt = now + LOGIN_INTERVAL_MS;
     tokens.refresh().catch((error: QuorateError) => {
       logger?.warn(`login failed, so a reconnect may exceed the grace of releaseOnDisconnect: ${error.message}`);

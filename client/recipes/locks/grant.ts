@@ -422,7 +422,12 @@ export class Grant implements AsyncDisposable {
   /** @internal @hidden Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
   finish(timeout: number): Promise<QuorateError | undefined> {
     const leave = (): Promise<QuorateError | undefined> => this.leave(timeout);
-    return this.#lease.isInGrace ? whenHeld(this, { signal: this.stopSignal }).then(leave, leave) : leave();
+    const { isInGrace, outage } = this.#lease;
+    if (isInGrace) return whenHeld(this, { signal: this.stopSignal }).then(leave, leave);
+    if (outage === undefined || this.#lease.graceMs === undefined || this.#lease.proveAlive()()) return leave();
+    // With `releaseOnDisconnect`, only the response proves the lock, so the release must outlast an outage that begins now.
+    const releasing = this.#startRelease('', { timeout: outage.waitMs }).catch(() => undefined);
+    return waitAtMost(this.#args.deps.clock, outage.waitMs, releasing, this.stopSignal).then(leave);
   }
 
   /** @internal @hidden Leaves the coming release to `background`, if the lease then proves that the lock is held. */

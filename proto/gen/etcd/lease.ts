@@ -115,6 +115,8 @@ export interface LeaseKeepAliveRequest {
  * Quorate extension: binds a lease to the keepalive stream. If the client closes the connection or resets the stream
  * without a half-close, the lease expires after the grace period, unless a newer renewal arrives on any stream.
  * After a leader change, a stream with bindings receives an extra response with the ID 0, which requests new renewals.
+ * A lease with `outage_grace_ms` expires early only while another client stays connected. A leader that applies this
+ * rule includes `w` in the lease's epoch. Do not bind such a lease to any other epoch.
  */
 export interface LeaseBinding {
   /** The grace period in milliseconds, from 100 to 60,000. */

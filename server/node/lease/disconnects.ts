@@ -7,23 +7,37 @@
  * a client that names the record's epoch sent its renewal after the record was created.
  *
  * A renewal that the client has sent on a pair of streams needs the notices of both.
+ *
+ * A lease with an outage grace also needs a witness: a client that stays connected, and so shows that no load balancer
+ * has restarted. A balancer may close its connections one after another. The witness's connection must therefore be
+ * older than the whole series of disconnects, and must respond after the series has ended.
  */
-import { PAIR_MARK } from '#common/binding-epoch.js';
+import { PAIR_MARK, WITNESS_MARK } from '#common/binding-epoch.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Term } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
+import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { LeaseBinding } from '../ports.js';
 import type { ReadWaiter } from '../read/revision-waits.js';
+import type { Outages } from './outages.js';
 
 /** While a grace period runs, the leader confirms its quorum at this interval. */
 const CONFIRM_EVERY_MS = 20;
 /** At most this much time between two confirmations counts toward a grace period. A longer gap indicates a stall. */
 const COUNTED_GAP_MS_MAX = 100;
+/** Disconnects that are less than this far apart form a series. */
+const SERIES_GAP_MS = 1_000;
+/** Only this much of a series precedes a disconnect, because a balancer may replace old connections constantly. */
+const SERIES_MS_MAX = 10_000;
+/** How long the leader waits for a witness, which takes two reports. The rules of the outage grace then apply. */
+const WITNESS_WAIT_MS = 5_000;
 
 export interface DisconnectsDeps {
   readonly term: Term;
   readonly clock: Clock;
+  readonly leases: Pick<LeaseView, 'get'>;
+  readonly outages: Pick<Outages, 'hasWitness' | 'wasDisturbed'>;
   /** Requests a linearizable read (ReadIndex). Throws TOO_MANY_REQUESTS or STOPPED. */
   readonly read: (waiter: ReadWaiter) => void;
   readonly requestTimeoutMs: number;
@@ -31,19 +45,34 @@ export interface DisconnectsDeps {
 
 interface NewestRenewal {
   readonly epoch: string;
+  readonly needsWitness: boolean;
   sequence: bigint;
+  arrivedAt: number;
   /** The number of the stream of a pair whose notice for this renewal has arrived. */
   closed?: string | undefined;
+}
+
+interface Grace {
+  readonly renewal: NewestRenewal;
+  readonly disconnectedAt: number;
+  /** The start of the series that the disconnect belongs to. */
+  readonly seriesAt: number;
+  /** A value of `#servedMs`. */
+  readonly endsAt: number;
+  /** When the grace period ended, if the lease has waited for a witness since. */
+  endedAt?: number;
 }
 
 export class Disconnects {
   readonly #deps: DisconnectsDeps;
   /** The newest renewal of each lease whose client sends bindings. */
   readonly #newest = new Map<bigint, NewestRenewal>();
-  /** The running grace periods by lease ID. `endsAt` is a value of `#servedMs`. */
-  readonly #graces = new Map<bigint, { readonly disconnectedAt: number; readonly endsAt: number }>();
+  /** The grace periods that are running or wait for a witness, by lease ID, oldest first. */
+  readonly #graces = new Map<bigint, Grace>();
   readonly #due = new Map<bigint, number>();
   #epochs = 0;
+  /** The first and the last notice of the newest series. */
+  readonly #series = { firstAt: -Infinity, lastAt: -Infinity };
   /** A clock that advances only while this leader runs and has a quorum. */
   #servedMs = 0;
   #confirmedAt = -Infinity;
@@ -65,13 +94,17 @@ export class Disconnects {
       if (this.#newest.size > 0) this.forget(id);
       return undefined;
     }
+    const { term, clock, leases } = this.#deps;
     let newest = this.#newest.get(id);
     if (newest === undefined) {
       this.#epochs += 1;
-      newest = { epoch: `${this.#deps.term}.${this.#epochs}${PAIR_MARK}`, sequence: binding.sequence };
+      const needsWitness = leases.get(id)?.outageGraceMs !== undefined;
+      const epoch = `${term}${needsWitness ? WITNESS_MARK : '.'}${this.#epochs}${PAIR_MARK}`;
+      newest = { epoch, needsWitness, sequence: binding.sequence, arrivedAt: clock.now() };
       this.#newest.set(id, newest);
     } else if (binding.sequence > newest.sequence) {
       newest.sequence = binding.sequence;
+      newest.arrivedAt = clock.now();
       newest.closed = undefined;
       this.#cancelGrace(id);
     }
@@ -84,12 +117,14 @@ export class Disconnects {
     if (newest === undefined || !epoch.startsWith(newest.epoch) || sequence < newest.sequence) return;
     // The notice may have overtaken its own renewal, which must not cancel the grace period when it arrives.
     this.renewed(id, { epoch, sequence, graceMs });
+    const now = this.#deps.clock.now();
+    const seriesAt = this.#joinSeries(now);
     const stream = epoch.slice(newest.epoch.length);
     newest.closed ??= stream;
     if (stream !== '' && stream === newest.closed) return;
     if (this.#graces.has(id) || this.#graces.size >= LIMITS.leaseGracesMax) return;
-    const now = this.#deps.clock.now();
-    this.#graces.set(id, { disconnectedAt: now, endsAt: this.#servedMs + this.#gapMs(now) + graceMs });
+    const endsAt = this.#servedMs + this.#gapMs(now) + graceMs;
+    this.#graces.set(id, { renewal: newest, disconnectedAt: now, seriesAt, endsAt });
   }
 
   forget(id: bigint): void {
@@ -120,11 +155,38 @@ export class Disconnects {
     this.#isConfirming = false;
     this.#servedMs += this.#gapMs(now);
     this.#confirmedAt = now;
-    for (const [id, { disconnectedAt, endsAt }] of this.#graces) {
-      if (endsAt > this.#servedMs) continue;
+    const seriesEndsAt = this.#lastDisconnectAt() + SERIES_GAP_MS;
+    const { outages } = this.#deps;
+    for (const [id, grace] of this.#graces) {
+      if (grace.endsAt > this.#servedMs) continue;
+      if (grace.renewal.needsWitness) {
+        grace.endedAt ??= now;
+        const respondAfter = Math.max(grace.endedAt, seriesEndsAt);
+        // After an outage, the client gets the time that its outage grace allows, even if older connections have survived.
+        if (outages.wasDisturbed(grace.renewal.arrivedAt, now) || now > respondAfter + WITNESS_WAIT_MS) {
+          this.#graces.delete(id);
+          continue;
+        }
+        if (!outages.hasWitness(grace.seriesAt, respondAfter)) continue;
+      }
       this.#graces.delete(id);
-      this.#due.set(id, disconnectedAt);
+      this.#due.set(id, grace.disconnectedAt);
     }
+  }
+
+  /** Adds a notice to the newest series, or starts another. Returns the start of the series. */
+  #joinSeries(now: number): number {
+    const series = this.#series;
+    if (now - series.lastAt >= SERIES_GAP_MS) series.firstAt = now;
+    series.lastAt = now;
+    return Math.max(series.firstAt, now - SERIES_MS_MAX);
+  }
+
+  /** Ignores the clients that have renewed since, so that one with an unstable connection delays no takeover. */
+  #lastDisconnectAt(): number {
+    let lastAt = -Infinity;
+    for (const { disconnectedAt } of this.#graces.values()) lastAt = disconnectedAt;
+    return lastAt;
   }
 
   #gapMs(now: number): number {

@@ -352,13 +352,13 @@ export class LeaseKeeper {
     this.#expiry = { index: proposed.id.index, taken: expired, disconnected, waiting };
   }
 
-  /** Returns up to `max` leases whose grace period is over, but whose TTL is not. They stay in the deadline heap. */
+  /** Returns up to `max` leases whose grace period is over, but which are not due in the deadline heap. They stay there. */
   #disconnectedLeases(now: number, max: number): readonly TimedLease[] {
     const found: TimedLease[] = [];
     for (const id of this.#disconnects.due.keys()) {
       if (found.length >= max) break;
       const timed = this.timed(id);
-      if (timed !== undefined && timed.deadline > now) found.push(timed);
+      if (timed !== undefined && (timed.deadline > now || this.#waiting.has(id))) found.push(timed);
     }
     return found;
   }

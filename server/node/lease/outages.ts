@@ -1,6 +1,7 @@
 /**
- * Decides how long a lease with an outage grace waits for its client (adr/0054). It only postpones expiries, so safety
- * never depends on it. Followers keep the same record, so that a new leader can distinguish an election from an outage.
+ * Decides how long a lease with an outage grace waits for its client (adr/0054), and whether other clients have stayed
+ * connected through its disconnect. It only postpones expiries, so safety never depends on it. Followers keep the same
+ * record, so that a new leader can distinguish an election from an outage.
  */
 import type { NodeId } from '../../raft/types.js';
 
@@ -17,12 +18,20 @@ const LATE_SHARE_MIN = 0.05;
 /** Well below the TTL of a session. */
 const LONG_SILENCE_MS = 60_000;
 
+/** The last report of a member. */
+interface Report {
+  readonly at: number;
+  /** The start of the member's oldest active connection. */
+  readonly connectedAt: number;
+  /** That connection has sent data after this time. Undefined if the reports do not show when. */
+  readonly respondedAfter: number | undefined;
+}
+
 export class Outages {
   #activeAt = -Infinity;
   /** The past periods without any client, oldest first. Each is longer than all later ones. */
   #silences: readonly { readonly ms: number; readonly endedAt: number }[] = [];
-  /** For each member, its last report and the start of its oldest active connection. */
-  readonly #reports = new Map<NodeId, { readonly at: number; readonly connectedAt: number }>();
+  readonly #reports = new Map<NodeId, Report>();
   #lateRenewalAt = -Infinity;
   /** The last late renewal from each client address, oldest first. It holds just enough to show a congestion. */
   readonly #lateClients = new Map<string, number>();
@@ -40,8 +49,26 @@ export class Outages {
   /** Records that `member` has an active client whose connection is `connectedMs` old. */
   reported(member: NodeId, connectedMs: number, now: number): void {
     this.active(now);
-    this.#reports.set(member, { at: now, connectedAt: now - connectedMs });
+    // A report covers the time since the previous one. Reports that arrive together have waited in a queue.
+    const previousAt = this.#reports.get(member)?.at;
+    const isPaced = previousAt !== undefined && now - previousAt >= REPORT_MS / 2;
+    const respondedAfter = isPaced ? previousAt : undefined;
+    this.#reports.set(member, { at: now, connectedAt: now - connectedMs, respondedAfter });
     for (const [id, { at }] of this.#reports) if (now - at > CURRENT_MS) this.#reports.delete(id);
+  }
+
+  /** Whether a client has responded after `respondedAfter`, on a connection from before `connectedBefore`. */
+  hasWitness(connectedBefore: number, respondedAfter: number): boolean {
+    for (const report of this.#reports.values()) {
+      if (report.respondedAfter === undefined) continue;
+      if (report.connectedAt < connectedBefore && report.respondedAfter >= respondedAfter) return true;
+    }
+    return false;
+  }
+
+  /** Whether the cluster was congested or all clients were silent after `since`, however briefly. */
+  wasDisturbed(since: number, now: number): boolean {
+    return this.#returnedAt(0, now) > since;
   }
 
   /** Whether no client has reached the cluster for a long time. */

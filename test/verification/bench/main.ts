@@ -15,7 +15,7 @@
  *                             [--part start,idle,kill,rolling,restart,proxy, also kill-follower,freeze-leader,freeze-follower]
  *                             [--seconds 10, for idle] [--ttl 10, in seconds] [--plaintext] [--baseline CHECKOUT]
  *                             [--outage-grace MS]
- * npm run bench -- outage [--part down-15,down-60,balancer,quorum] [--only quorate,quorate-grace,etcd,zookeeper]
+ * npm run bench -- outage [--part down-15,down-60,balancer,quorum] [--only quorate,quorate-grace,quorate-both,etcd,zookeeper]
  * npm run bench -- disconnect [--rounds 5] [--grace MS] [--clients 50] [--member leader|follower] [--route list,address]
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]

@@ -163,6 +163,8 @@ export class SessionSpec {
       this.#sessions.delete(id);
       this.#freed.add(id);
     }
+    // The leader refreshes idle sessions in an outage with the sequence number 0.
+    if (sequence === 0) return { kind: 'refused', code: 'INVALID_SEQUENCE' };
     if (sequence <= session.settled) return { kind: 'refused', code: 'SEQUENCE_SETTLED' };
     const kept = session.kept.get(sequence);
     if (kept !== undefined) return { kind: 'again', ...kept };

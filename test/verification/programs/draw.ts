@@ -81,6 +81,7 @@ function drawService(seed: number, name: string, isCloser: boolean, fixed?: Reci
     );
   const options: Record<string, unknown> = {};
   for (const option of OPTIONS.filter(({ recipes }) => recipes.includes(recipe))) {
+    if (option.needs !== undefined && !(option.needs in options)) continue;
     const value = sometimes(streamOf(seed, `${name} ${option.name}`), option.probability, option.values);
     if (value !== undefined) options[option.name] = value;
   }

@@ -19,6 +19,8 @@ interface DrawnOption {
   readonly values: readonly unknown[];
   /** The first release with the option. */
   readonly since?: string;
+  /** The option is drawn only together with this earlier one. */
+  readonly needs?: string;
 }
 
 /** Each option has its own random stream, so a new row changes no other draw of a seed. */
@@ -36,6 +38,14 @@ export const OPTIONS: readonly DrawnOption[] = [
     probability: 0.6,
     values: [10_000, LONG_GRACE_MS, LONG_GRACE_MS],
     since: '0.7.0',
+  },
+  {
+    name: 'releaseOnDisconnect',
+    recipes: RECIPES.filter((recipe) => recipe !== 'cron' && recipe !== 'once'),
+    probability: 0.4,
+    values: [true, true, { grace: 2_000 }],
+    since: '0.10.0',
+    needs: 'outageGrace',
   },
   { name: 'stopTimeout', recipes: WITH_CALLBACK, probability: 0.3, values: [0, 2_000, 15_000] },
   {

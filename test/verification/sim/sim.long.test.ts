@@ -15,7 +15,7 @@ import {
   TAKEOVER_CYCLE,
   TAKEOVER_SEEDS_FROM,
 } from './plan/draw-lock-drill.js';
-import { OUTAGE_SEEDS } from './plan/draw-outages.js';
+import { OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM } from './plan/draw-outages.js';
 import { CROWD_SEEDS } from './plan/draw-crowd.js';
 import { FLEET_SEEDS } from './plan/draw-fleet.js';
 import { OVERLOAD_SEEDS } from './plan/draw-overload.js';
@@ -54,7 +54,9 @@ const LOCK_RUNS = [
 ];
 /** Every operation once, with all three loads among them. */
 const OVERLOAD_RUNS = Array.from({ length: 8 }, (_, index) => OVERLOAD_SEEDS.from + 9 * index);
-const OUTAGE_RUNS = Array.from({ length: 25 }, (_, index) => OUTAGE_SEEDS.from + index);
+const OUTAGE_RUNS = [OUTAGE_SEEDS.from, OUTAGE_TAKEOVERS_FROM].flatMap((from) =>
+  Array.from({ length: 25 }, (_, index) => from + index),
+);
 const CROWD_RUNS = Array.from({ length: 20 }, (_, index) => CROWD_SEEDS.from + index);
 const FLEET_RUNS = Array.from({ length: 16 }, (_, index) => FLEET_SEEDS.from + index);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);

@@ -158,14 +158,11 @@ describe('a lock with outageGrace', () => {
     expect(await resultOf(leading)).toEqual(withCode('DEADLINE_EXCEEDED'));
   });
 
-  it.each([{ outageGrace: -1 }, { outageGrace: Infinity }, { ...options, releaseOnDisconnect: true }])(
-    'rejects %o',
-    async (bad) => {
-      const error = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(String(bad.outageGrace)) };
-      await expect(client.mutex('a').acquire(bad)).rejects.toMatchObject(error);
-      await expect(client.lease.grant({ ttl: 10_000, ...bad })).rejects.toMatchObject(error);
-    },
-  );
+  it.each([{ outageGrace: -1 }, { outageGrace: Infinity }])('rejects %o', async (bad) => {
+    const error = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(String(bad.outageGrace)) };
+    await expect(client.mutex('a').acquire(bad)).rejects.toMatchObject(error);
+    await expect(client.lease.grant({ ttl: 10_000, ...bad })).rejects.toMatchObject(error);
+  });
 
   it('rejects a lease that lacks the option', async () => {
     const lease = await client.lease.grant({ ttl: 10_000 });

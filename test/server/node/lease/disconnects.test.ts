@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { Disconnects } from '../../../../server/node/lease/disconnects.js';
+import { Outages } from '../../../../server/node/lease/outages.js';
 import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
 
 describe('the grace period before the lease of a disconnected client expires', () => {
@@ -8,7 +9,14 @@ describe('the grace period before the lease of a disconnected client expires', (
     let now = 0;
     const reads: ReadWaiter[] = [];
     const clock = { ...systemClock, now: () => now };
-    const disconnects = new Disconnects({ term: 1, clock, read: (read) => reads.push(read), requestTimeoutMs: 60_000 });
+    const disconnects = new Disconnects({
+      term: 1,
+      clock,
+      leases: new Map(),
+      outages: new Outages(),
+      read: (read) => reads.push(read),
+      requestTimeoutMs: 60_000,
+    });
     const confirmAfter = (ms: number) => {
       now += ms;
       disconnects.step(now);

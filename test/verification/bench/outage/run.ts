@@ -24,8 +24,14 @@ const OUTAGES = {
 
 type Part = keyof typeof OUTAGES;
 export const OUTAGE_PARTS = Object.keys(OUTAGES) as readonly Part[];
-export const OUTAGE_SYSTEMS = ['quorate', 'quorate-grace', 'etcd', 'zookeeper'] as const;
+export const OUTAGE_SYSTEMS = ['quorate', 'quorate-grace', 'quorate-both', 'etcd', 'zookeeper'] as const;
 type System = (typeof OUTAGE_SYSTEMS)[number];
+
+const LOCK_OPTIONS = {
+  quorate: {},
+  'quorate-grace': { outageGrace: GRACE_MS },
+  'quorate-both': { outageGrace: GRACE_MS, releaseOnDisconnect: true },
+} as const;
 
 interface Row extends LockCounts, Partial<WorkCounts> {
   readonly part: Part;
@@ -69,8 +75,9 @@ export async function runOutages(systems: readonly System[], parts: readonly Par
 
 async function measure(system: System, part: Part): Promise<Row> {
   const { victims, ms } = OUTAGES[part];
-  const program = system === 'quorate-grace' ? 'quorate' : system;
-  const options = system === 'quorate-grace' ? { outageGrace: GRACE_MS } : {};
+  const isQuorate = system !== 'etcd' && system !== 'zookeeper';
+  const program = isQuorate ? 'quorate' : system;
+  const options = isQuorate ? LOCK_OPTIONS[system] : {};
   const deployment = await deploy(program, victims);
   const { endpoints } = deployment;
   const connect = async (): Promise<Client> =>
@@ -111,7 +118,7 @@ function verdictsOf(row: Row): readonly string[] {
       `${row.part}, ${row.system}: ${text}`,
     ),
   ];
-  if (row.system === 'quorate-grace')
+  if (row.system === 'quorate-grace' || row.system === 'quorate-both')
     return check(['lost', ...JOB_KINDS, 'moved', 'interrupted'], 'no lost lock, repeated job or interrupted partition');
   if (row.system === 'quorate' && OUTAGES[row.part].victims === 'members')
     return check(['early', 'moved'], 'no repeated early job or moved partition');

@@ -49,7 +49,7 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
   {
     name: 'grace ends early',
     hazard: 'The lease expires while its client still relies on it.',
-    replacements: [{ file: 'node/lease/disconnects.ts', find: ' + graceMs });', replace: ' + graceMs / 2 });' }],
+    replacements: [{ file: 'node/lease/disconnects.ts', find: ' + graceMs;', replace: ' + graceMs / 2;' }],
   },
   {
     name: 'stall of the leader counts as grace',

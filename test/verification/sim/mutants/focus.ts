@@ -1,7 +1,7 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
 import { EXPIRING_LOCK_SEEDS } from '../plan/draw-expiring-locks.js';
-import { drawOutages, OUTAGE_SEEDS, type OutageScenario } from '../plan/draw-outages.js';
+import { drawOutages, OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM, type OutageScenario } from '../plan/draw-outages.js';
 import { drawRestore, RESTORE_SEEDS, type RestoreScenario } from '../plan/draw-restore.js';
 import { CROWD_SEEDS, type CrowdScenario, drawCrowd } from '../plan/draw-crowd.js';
 import { drawFleet, FLEET_SEEDS, type FleetScenario } from '../plan/draw-fleet.js';
@@ -103,7 +103,7 @@ export function restoreWith(wanted: Partial<RestoreScenario>): Focus {
 }
 
 export function outageWith(wanted: Partial<OutageScenario>): Focus {
-  return drillWith(drawOutages, wanted, OUTAGE_SEEDS.from);
+  return drillWith(drawOutages, wanted, wanted.releaseOnDisconnect ? OUTAGE_TAKEOVERS_FROM : OUTAGE_SEEDS.from);
 }
 
 export function fleetWith(wanted: Partial<FleetScenario>): Focus {

@@ -44,6 +44,18 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     ],
   },
   {
+    name: 'outage: witness may respond before a series of disconnects ends',
+    focus: outageWith({ releaseOnDisconnect: true, outage: 'balancer restart', fault: 'none', outageGrace: 120_000 }),
+    hazard: 'A load balancer that closes its connections one after another moves the locks of live holders.',
+    replacements: [
+      {
+        file: 'node/lease/disconnects.ts',
+        find: 'Math.max(grace.endedAt, seriesEndsAt)',
+        replace: 'Math.min(grace.endedAt, seriesEndsAt)',
+      },
+    ],
+  },
+  {
     name: 'outage: sessions expire while leases wait',
     focus: outageWith({ outage: 'clients cut off', fault: 'killed' }),
     hazard: 'A holder keeps its lock, but its commit has an unknown outcome.',

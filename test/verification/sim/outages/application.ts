@@ -85,7 +85,18 @@ export class Application implements Holder {
     if (fault === 'isolated') this.cutOff();
     if (fault === 'paused') this.#link.process.pause();
     if (fault === 'suspended') this.#link.process.sleep();
-    if (fault === 'killed') this.#process.end();
+    if (fault !== 'killed') return;
+    if (this.#deps.scenario.releaseOnDisconnect) for (const stream of [...this.#link.streams]) stream.disconnect();
+    this.#process.end();
+  }
+
+  /** Like `cutOff`, but both ends see the connections close. */
+  disconnect(): void {
+    this.#link.cutOff = new Set(this.#process.addresses);
+    for (const stream of [...this.#link.streams]) {
+      stream.disconnect();
+      stream.notifyIfBroken();
+    }
   }
 
   cutOff(): void {
@@ -100,7 +111,8 @@ export class Application implements Holder {
 
   async #hold(name: string, hasGrace: boolean, holdMs: number, onStolen?: () => void): Promise<void> {
     const { scenario, holds, world } = this.#deps;
-    const options = { ttl: scenario.ttl, outageGrace: hasGrace ? scenario.outageGrace : 0 };
+    const { ttl, releaseOnDisconnect } = scenario;
+    const options = { ttl, releaseOnDisconnect, outageGrace: hasGrace ? scenario.outageGrace : 0 };
     const steal = onStolen !== undefined;
     const body = (lock: Hold['lock']): Promise<void> => {
       if (steal) holds.recordSteal(name, lock.token);

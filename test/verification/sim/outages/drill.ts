@@ -24,6 +24,8 @@ const RETURN_MS_MAX = 10_000;
 const LONE = 'lone lock';
 /** Longer than the TTL of a session. */
 const LONG_OUTAGE_MS = 330_000;
+/** The longest time between the disconnects of two clients in the restart of a load balancer. */
+const STAGGER_MS_MAX = 900;
 const POLL_MS = 50;
 
 export class OutageDrill {
@@ -50,12 +52,14 @@ export class OutageDrill {
 
   async run(): Promise<void> {
     const world = this.#world;
-    const { outage, outageMs, outageGrace, ttl, returnsEarly, hasSteal } = this.#scenario;
+    const { outage, outageMs, outageGrace, ttl, returnsEarly, hasSteal, fault, releaseOnDisconnect } = this.#scenario;
     await this.#start();
     const before = [...this.#holds.all];
     const restore = outage === 'restore' ? await this.#copyDisks() : undefined;
     const victim = await this.#injectFault();
     const faultAtMs = world.time.nowMs;
+    if (releaseOnDisconnect && fault === 'killed' && outage === 'none')
+      await this.#expectHolders(faultAtMs + HANDOVER_MS, victim);
     await this.#injectOutage(restore);
     await this.#awaitReturn();
     const backAtMs = world.time.nowMs;
@@ -67,13 +71,15 @@ export class OutageDrill {
     world.trace.line('all faults have ended');
     victim?.heal();
     await world.sleep(ttl + HANDOVER_MS);
+    // After a disconnect, the outage grace starts up to a TTL earlier.
+    const survivedMs = outageGrace - (releaseOnDisconnect ? ttl : 0);
     // A client gives up its leases if a restore has lost one of its writes.
     for (const hold of outage === 'restore' ? [] : before) {
       if (hold.holder === victim || hold.untilMs < Infinity || stolen.includes(hold.name)) continue;
-      if (outage === 'none' || (hold.hasGrace && outageMs + HANDOVER_MS < outageGrace)) this.#expectKept(hold);
+      if (outage === 'none' || (hold.hasGrace && outageMs + HANDOVER_MS < survivedMs)) this.#expectKept(hold);
     }
     await this.#expectHolders(world.time.nowMs + ttl + HANDOVER_MS);
-    if (this.#scenario.fault === 'killed' && outage === 'clients cut off') await this.#commitInLongOutage();
+    if (fault === 'killed' && outage === 'clients cut off') await this.#commitInLongOutage();
   }
 
   readonly #report = (check: string, message: string): void =>
@@ -106,7 +112,8 @@ export class OutageDrill {
 
   /** Without the option, a holder that wakes from a suspend relies on its next renewal, and can miss a steal. */
   #drawGrace(): boolean {
-    return this.#scenario.fault === 'suspended' || chance(this.#random, GRACE_SHARE);
+    const { fault, releaseOnDisconnect } = this.#scenario;
+    return releaseOnDisconnect || fault === 'suspended' || chance(this.#random, GRACE_SHARE);
   }
 
   /** Copies the disks, and lets some locks change their holders afterward. Returns the function that restores them. */
@@ -138,10 +145,19 @@ export class OutageDrill {
     this.#world.trace.line(`an outage of ${outageMs} ms begins: ${outage}`);
     if (outage === 'members down' || outage === 'restore') await this.#cluster.stopFor(outageMs, restore);
     if (outage === 'no quorum') await this.#cluster.splitFor(outageMs);
-    if (outage !== 'clients cut off') return;
-    for (const application of this.#healthy) application.cutOff();
+    if (outage === 'clients cut off') for (const application of this.#healthy) application.cutOff();
+    else if (outage === 'balancer restart') await this.#disconnectInTurn();
+    else return;
     await this.#world.sleep(outageMs);
     for (const application of this.#healthy) application.heal();
+  }
+
+  async #disconnectInTurn(): Promise<void> {
+    const gapMs = pick(this.#random, [0, between(this.#random, 0, STAGGER_MS_MAX)]);
+    for (const [at, application] of shuffled(this.#random, this.#healthy).entries()) {
+      if (at > 0) await this.#world.sleep(gapMs);
+      application.disconnect();
+    }
   }
 
   async #awaitReturn(): Promise<void> {

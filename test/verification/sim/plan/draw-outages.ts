@@ -2,12 +2,15 @@
 import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
 
 export const OUTAGE_SEEDS = { from: 4_294_900_000, to: 4_294_950_000 } as const;
+/** From this seed on, every holder has both `outageGrace` and `releaseOnDisconnect`. */
+export const OUTAGE_TAKEOVERS_FROM = 4_294_935_000;
 
 const OUTAGES = ['none', 'members down', 'no quorum', 'clients cut off', 'restore'] as const;
 const FAULTS = ['none', 'isolated', 'paused', 'suspended', 'killed'] as const;
 
 export interface OutageScenario {
-  readonly outage: (typeof OUTAGES)[number];
+  readonly outage: (typeof OUTAGES)[number] | 'balancer restart';
+  readonly releaseOnDisconnect: boolean;
   readonly outageMs: number;
   /** The fault of one holder, which begins just before the outage and outlasts it. */
   readonly fault: (typeof FAULTS)[number];
@@ -27,11 +30,14 @@ export function isOutageSeed(seed: number): boolean {
 
 export function drawOutages(seed: number): OutageScenario {
   const random = streamOf(seed, 'outage drill');
-  const outage = OUTAGES[seed % OUTAGES.length] as OutageScenario['outage'];
+  const releaseOnDisconnect = seed >= OUTAGE_TAKEOVERS_FROM;
+  const kind = OUTAGES[seed % OUTAGES.length] as OutageScenario['outage'];
+  const outage = releaseOnDisconnect && kind === 'clients cut off' ? 'balancer restart' : kind;
   const fault = FAULTS[Math.floor(seed / OUTAGES.length) % FAULTS.length] as OutageScenario['fault'];
   const ttl = pick(random, [4_000, 4_000, 4_000, 4_000, 10_000]);
   return {
     outage,
+    releaseOnDisconnect,
     // The manual requires a wait of one TTL before a restore.
     outageMs: outage === 'none' ? 0 : Math.round(ttl * between(random, outage === 'restore' ? 1 : 0.3, 3)),
     fault,

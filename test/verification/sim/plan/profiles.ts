@@ -11,7 +11,7 @@ import { FLEET_SEEDS } from './draw-fleet.js';
 import { FULL_STORE_SEEDS } from './draw-full-store.js';
 import { LOCK_DRILL_SEEDS, TAKEOVER_SEEDS_FROM } from './draw-lock-drill.js';
 import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.js';
-import { OUTAGE_SEEDS } from './draw-outages.js';
+import { OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM } from './draw-outages.js';
 import { OVERLOAD_SEEDS } from './draw-overload.js';
 import { USERS_FROM_SEED } from './draw-plan.js';
 import { QUOTA_FROM_SEED } from './draw-quota.js';
@@ -62,7 +62,8 @@ export const PROFILES: readonly Profile[] = [
   { name: 'crowd', ...CROWD_SEEDS, share: 2 },
   { name: 'backups', ...BACKUP_SEEDS, share: 1 },
   { name: 'restore', ...RESTORE_SEEDS, share: 1 },
-  { name: 'outages', ...OUTAGE_SEEDS, share: 2 },
+  { name: 'outages', from: OUTAGE_SEEDS.from, to: OUTAGE_TAKEOVERS_FROM, share: 1 },
+  { name: 'outage-takeovers', from: OUTAGE_TAKEOVERS_FROM, to: OUTAGE_SEEDS.to, share: 1 },
 ];
 
 /** Yields `count` seeds. The profiles take turns, and each yields consecutive seeds from its `offset`. */

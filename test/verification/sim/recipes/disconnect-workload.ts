@@ -3,6 +3,7 @@
  * one or all of their keepalive streams on one side or on both, and lets members learn of a close late.
  */
 import { isQuorateError } from '../../../../client/index.js';
+import { streamOf } from '../../../../testing/virtual/draws.js';
 import { between, chance, pick } from '../workload/draw.js';
 import type { MakeWorkload, SdkDeps, Target } from '../world/workload-deps.js';
 import { sleep } from './deployment.js';
@@ -11,13 +12,21 @@ import { KeepaliveProxy } from './keepalive-proxy.js';
 import { type Process, ProcessPool } from './process-pool.js';
 import type { ProcessArgs } from './recipe-process.js';
 
+interface LeaseKind {
+  readonly ttl: number;
+  readonly graceMs: number;
+  readonly outageGrace?: number;
+}
+
 /** The leases of each process. The long TTLs have no periodic renewal that could hide a missing binding. */
-const LEASES = [
+const LEASES: readonly LeaseKind[] = [
   { ttl: 600_000, graceMs: 200 },
   { ttl: 600_000, graceMs: 2_000 },
   { ttl: 8_000, graceMs: 500 },
   { ttl: 8_000, graceMs: Infinity },
-] as const;
+];
+/** A further lease in a third of the runs. */
+const WITH_OUTAGE_GRACE: LeaseKind = { ttl: 600_000, graceMs: 500, outageGrace: 30_000 };
 const CHECK_EVERY_MS = 50;
 const NOTICE_LATE_MS_MAX = 4_000;
 /** In the quiet phase, the time in which a client has noticed every broken stream and has bound its leases again. */
@@ -35,7 +44,8 @@ export const makeDisconnectWorkload: MakeWorkload = (plan, deps) => {
     },
   };
   const all: CheckedLease[] = [];
-  const pool = new ProcessPool({ ...deps, sdk }, (args) => new Holder(args, all), false);
+  const kinds = streamOf(plan.seed, 'outage grace').below(3) === 0 ? [...LEASES, WITH_OUTAGE_GRACE] : LEASES;
+  const pool = new ProcessPool({ ...deps, sdk }, (args) => new Holder(args, kinds, all), false);
   return {
     start: () => pool.start(plan.recipeClients ?? 0, pick(deps.random, [5_000, 30_000])),
     quiet: () => pool.quiet(),
@@ -57,11 +67,13 @@ export const makeDisconnectWorkload: MakeWorkload = (plan, deps) => {
 class Holder implements Process {
   readonly #args: ProcessArgs;
   readonly #proxy: KeepaliveProxy;
+  readonly #kinds: readonly LeaseKind[];
   readonly #all: CheckedLease[];
   readonly #held = new Set<CheckedLease>();
   #isQuiet = false;
 
-  constructor(args: ProcessArgs, all: CheckedLease[]) {
+  constructor(args: ProcessArgs, kinds: readonly LeaseKind[], all: CheckedLease[]) {
+    this.#kinds = kinds;
     this.#args = args;
     this.#proxy = args.process.transport as KeepaliveProxy;
     this.#all = all;
@@ -74,7 +86,7 @@ class Holder implements Process {
 
   holdLeases(): void {
     this.#args.process.clock.defer(() => {
-      for (const kind of LEASES) void this.#hold(kind);
+      for (const kind of this.#kinds) void this.#hold(kind);
     });
   }
 
@@ -102,6 +114,8 @@ class Holder implements Process {
     await this.end(true);
     await sleep(deps.clock, HANDOVER_MS_MAX);
     for (const held of this.#held) {
+      // All processes are killed together, so a lease with an outage grace has no witness.
+      if (held.lease.outage !== undefined) continue;
       if (!isBound || held.graceMs === Infinity || held.mayBeUnbound) continue;
       tally.add(`handovers checked after a kill${open.size > 1 ? ', with a spare stream' : ''}`);
       if (held.ending === undefined) held.report('late', `has outlived its process by ${HANDOVER_MS_MAX} ms`);
@@ -109,12 +123,12 @@ class Holder implements Process {
   }
 
   /** Holds a lease, and a new one after each loss, until the process ends. */
-  async #hold({ ttl, graceMs }: (typeof LEASES)[number]): Promise<void> {
+  async #hold({ ttl, graceMs, outageGrace }: LeaseKind): Promise<void> {
     const { client, deps, process } = this.#args;
     const releaseOnDisconnect = graceMs < Infinity && { grace: graceMs };
     for (; ; await sleep(process.clock, CHECK_EVERY_MS)) {
       const requestedAtMs = deps.clock.now();
-      const lease = await client.lease.grant({ ttl, releaseOnDisconnect }).catch((error: unknown) => {
+      const lease = await client.lease.grant({ ttl, releaseOnDisconnect, outageGrace }).catch((error: unknown) => {
         if (!isQuorateError(error)) throw error;
       });
       if (lease === undefined) continue;
