@@ -8,7 +8,7 @@ import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
 import { elapsedAtMost, type LeaseState, type Moment, momentOf } from '../core/lease-deadline.js';
-import { LeaseStalls } from '../core/lease-stalls.js';
+import { RenewalGaps } from '../core/renewal-gaps.js';
 import { leaseTermsOf } from '../core/lease-terms.js';
 import { inGrace, type OutageOptions } from '../core/outage-options.js';
 import { QuorateError } from '../core/quorate-error.js';
@@ -105,7 +105,7 @@ export class Lease implements AsyncDisposable {
   #wasLostInOutage = false;
   #hasExpiredConnected = false;
   readonly #serial = nextSerial();
-  readonly #stalls: LeaseStalls;
+  readonly #renewalGaps: RenewalGaps;
   /** When the first call of `giveUp` ended. */
   #givenUpAt: number | undefined;
   /** The number of finished callbacks whose work is not recorded yet. */
@@ -123,7 +123,7 @@ export class Lease implements AsyncDisposable {
     this.revision = args.revision;
     this[LEASE_REVISION] = this.revision;
     this.#renewedAt = this.#renewalMoment();
-    this.#stalls = new LeaseStalls(args.deps, args.kept, this.#renewedAt.now);
+    this.#renewalGaps = new RenewalGaps(args.deps, args.kept, this.#renewedAt.now);
     this.#outage = args.outage && new OutageGrace(args.deps, args.kept, args.outage, this.signal);
     // Many tasks may share a lease, so Node's listener leak warning would be a false alarm.
     setMaxListeners(0, this.signal);
@@ -191,8 +191,8 @@ export class Lease implements AsyncDisposable {
   }
 
   /** @internal @hidden */
-  get stalls(): LeaseStalls {
-    return this.#stalls;
+  get renewalGaps(): RenewalGaps {
+    return this.#renewalGaps;
   }
 
   /** @internal @hidden Whether the cluster responded to `giveUp` at least `ms` ago. */
@@ -277,7 +277,7 @@ export class Lease implements AsyncDisposable {
   /** @internal */
   onRenewed(): void {
     this.#renewedAt = this.#renewalMoment();
-    this.#stalls.onRenewed(this.#renewedAt.now);
+    this.#renewalGaps.onRenewed(this.#renewedAt.now);
     this.#wake();
     void this.#outage?.confirm(() => {
       if (this.state === 'held') this.#args.deps.logger.info(`lease ${this.id} is held again after an outage`);

@@ -13,7 +13,7 @@ import { describeLateDenial, explained } from '../state/auth/denial.js';
 import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
 import type { Command, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
-import type { Applied, CommandResult, Outcome } from '../state/model/result.js';
+import type { Applied, CommandResult, CommandOutcome } from '../state/model/result.js';
 import type { Opened } from '../state/state-machine.js';
 import { DelayedWrites, type PendingWrite } from './delayed-writes.js';
 import { markForReserve } from './maintenance/reserve-writes.js';
@@ -296,7 +296,7 @@ function settle<T>(
   }
 }
 
-export function outcomeToError(refusal: Extract<Outcome, { ok: false }>): QuorateError {
+export function outcomeToError(refusal: Extract<CommandOutcome, { ok: false }>): QuorateError {
   return new QuorateError(refusal.code, refusal.detail);
 }
 

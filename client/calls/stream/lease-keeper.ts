@@ -16,11 +16,11 @@ import type { StreamOptions } from './member-stream.js';
 import type { RenewalStream } from './renewal-stream.js';
 import { RenewalStreams } from './renewal-streams.js';
 
-/** How often to check the clocks for a suspended machine or a stalled event loop. A short TTL shortens the interval. */
+/** How often to check the clocks for a suspended machine or a blocked event loop. A short TTL shortens the interval. */
 const CHECK_INTERVAL_MS = 1_000;
 const CHECKS_PER_TTL = 10;
-/** A check that follows the previous one after more than this share of a lease's TTL shows a stall. */
-const STALL_SHARE = 1 / 8;
+/** A check that follows the previous one after more than this share of a lease's TTL shows a pause of the process. */
+const PAUSE_SHARE = 1 / 8;
 /** With fewer slices left, only a renewal on the session that starts now can save a lease. */
 const SESSION_SLICES = 3;
 const RESPONDING_STATES: ReadonlySet<string> = new Set(['serving', 'congested', 'overdue']);
@@ -126,7 +126,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (lease.binding !== undefined) this.#bound.add(lease);
     lease.schedule(() => this.#renew(lease));
     this.#rebind(lease);
-    if (isStall(this.#clock.now() - granted.sent.now, lease)) this.#renewOnSession(lease);
+    if (isPause(this.#clock.now() - granted.sent.now, lease)) this.#renewOnSession(lease);
     if (checkIntervalOf(lease) < this.#checkIntervalMs) this.#scheduleCheck(checkIntervalOf(lease));
     return lease;
   }
@@ -189,7 +189,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     // A new stream renews all leases that are due, including this one.
     if (streams.length === 0) return this.#streams.start();
     // Renewals would pile up on a stream that sends one message per slice.
-    const isBusy = !isBound && isStall(this.#gapMs, lease) && streams.some((stream) => stream.oldestPending);
+    const isBusy = !isBound && isPause(this.#gapMs, lease) && streams.some((stream) => stream.oldestPending);
     if (isBusy && this.#renewOnSession(lease)) return lease.renewLater(() => this.#renew(lease), this.#checkIntervalMs);
     const renewalOn = lease.nextRenewal(isBound ? this.#streams.current : []);
     for (const stream of streams) stream.send(renewalOn(stream));
@@ -214,7 +214,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       intervalMs = Math.min(intervalMs, checkIntervalOf(lease));
       const isBound = lease.binding !== undefined;
       if (lease.state === 'atRisk') this.verify(lease);
-      else if (isStall(this.#gapMs, lease)) this.#renewAfterStall(lease);
+      else if (isPause(this.#gapMs, lease)) this.#renewAfterPause(lease);
       else if (lease.isRenewing && isOpening && !isBound) this.#renewOnSession(lease);
     }
     // A spare stream and logins only prepare for a disconnect. In a long outage, they would double the client's dials.
@@ -226,7 +226,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   }
 
   /** The session is the last choice for `releaseOnDisconnect`, because its renewal suspends the binding. */
-  #renewAfterStall(lease: KeptLease): void {
+  #renewAfterPause(lease: KeptLease): void {
     if (lease.binding === undefined) return void this.#renewOnSession(lease);
     const isOpen = this.#streams.current.some(({ link }) => RESPONDING_STATES.has(link.state));
     // A stream sends one message per slice, so it can renew only one lease after each.
@@ -259,8 +259,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   }
 }
 
-function isStall(ms: number, { ttlMs }: HeldLease): boolean {
-  return ms > ttlMs * STALL_SHARE;
+function isPause(ms: number, { ttlMs }: HeldLease): boolean {
+  return ms > ttlMs * PAUSE_SHARE;
 }
 
 function checkIntervalOf({ ttlMs }: HeldLease): number {

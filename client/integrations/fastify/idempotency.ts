@@ -40,7 +40,7 @@ interface Fingerprints {
 }
 
 /** The value under an idempotency key. It has only the fingerprints if the response could not be stored. */
-interface Outcome extends Fingerprints {
+interface IdempotencyRecord extends Fingerprints {
   readonly response?: StoredResponse;
   /** Replaces `response` if the route's hooks changed the body. 0.2.0 then sends 409 instead of applying them twice. */
   readonly rewritten?: StoredResponse;
@@ -120,7 +120,7 @@ async function serve(exchange: Exchange, key: string): Promise<unknown> {
   const context = { before: normalizeHeaders(reply.getHeaders()), accepted, replayCookies };
   const locked = createDeferred<undefined>();
   const recorded = createDeferred<Recording>();
-  const run = async (lock: Grant): Promise<Outcome> => {
+  const run = async (lock: Grant): Promise<IdempotencyRecord> => {
     // Fastify's `handlerTimeout` may have responded while this request waited.
     if (reply.sent) throw RETRYABLE;
     Object.assign(request, { quorateLock: lock });
@@ -128,7 +128,7 @@ async function serve(exchange: Exchange, key: string): Promise<unknown> {
     return { ...fingerprints, ...responseFields(request, await recorded.promise, context) };
   };
   const stored = client.once(`http/${id}`, run, { ttl, timeout });
-  let earlier: Outcome | undefined;
+  let earlier: IdempotencyRecord | undefined;
   try {
     earlier = await Promise.race([locked.promise, stored]);
   } catch (error) {
@@ -155,7 +155,7 @@ function responseFields(
   request: FastifyRequest,
   recording: Recording,
   context: ResponseContext,
-): Pick<Outcome, 'response' | 'rewritten'> {
+): Pick<IdempotencyRecord, 'response' | 'rewritten'> {
   if (recording.isRetryable) throw RETRYABLE;
   const response = recording.response && toRecord(recording.response, recording.handled, context);
   if (response !== undefined) return recording.isRewritten ? { rewritten: response } : { response };
@@ -163,7 +163,7 @@ function responseFields(
   return {};
 }
 
-function responseToReplay(outcome: Outcome, expected: Required<Fingerprints>): StoredResponse {
+function responseToReplay(outcome: IdempotencyRecord, expected: Required<Fingerprints>): StoredResponse {
   if (outcome.fingerprint !== expected.fingerprint && outcome.sortedFingerprint !== expected.sortedFingerprint) {
     throw new HttpError('QUORATE_IDEMPOTENCY_KEY_REUSED', 'this Idempotency-Key was used for a different request');
   }

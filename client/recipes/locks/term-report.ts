@@ -2,7 +2,7 @@ import { nextSerial } from '../../core/error-origin.js';
 import type { Timer } from '../../lib/clock.js';
 import { carriedCauses } from '../runtime/error-causes.js';
 import type { RunnerDeps } from '../runtime/runner.js';
-import type { Outcome } from '../runtime/work-reports.js';
+import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Grant } from './grant.js';
 
 const reports = new WeakMap<object, TermReport>();
@@ -50,7 +50,7 @@ export class TermReport {
     this.#send({ kind: 'term-returned' });
   }
 
-  #send(outcome: Omit<Outcome, 'name' | 'token'>): void {
+  #send(outcome: Omit<CallbackReport, 'name' | 'token'>): void {
     if (this.#isDecided) return;
     this.#isDecided = true;
     this.#deps.reports?.add({ ...outcome, name: this.#grant.firstName, token: this.#grant.token });

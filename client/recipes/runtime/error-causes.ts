@@ -27,7 +27,7 @@ export function carriedCauses(deps: CauseDeps, error: unknown, lease: Lease, sta
   };
   const precedesRecovery = (one: unknown): boolean => {
     const origin = originOf(one);
-    return origin !== undefined && lease.stalls.hasStalledSince(origin.serial);
+    return origin !== undefined && lease.renewalGaps.hasGapSince(origin.serial);
   };
   // Overload and the outage of another client do not count.
   const isOutage = (one: unknown): boolean => {

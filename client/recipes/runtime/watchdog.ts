@@ -8,7 +8,7 @@ import { Deadline } from './deadline.js';
 import { type NestedLock, NestedLocks } from './nested-locks.js';
 import type { RunnerDeps } from './runner.js';
 import type { Task } from './running-tasks.js';
-import type { Outcome } from './work-reports.js';
+import type { CallbackReport } from './work-reports.js';
 
 /** The time limits of a callback, in milliseconds. An absent limit is Infinity. */
 export interface TimeLimits {
@@ -40,7 +40,7 @@ export interface Watched {
   /** Returns false if the callback has nothing left to give up, so that a limit no longer applies. */
   readonly isWatched: () => boolean;
   /** Names the work in the report of a stall to the cluster. */
-  readonly identify: () => Outcome;
+  readonly identify: () => CallbackReport;
   /** Aborts the callback's signals, and gives its ownership up. It is called at most once. */
   readonly onStall: (stall: Stall) => void;
 }

@@ -30,7 +30,7 @@ export interface WorkReportsDeps {
 }
 
 /** `WorkOutcome` in report.proto describes the kinds and their fields. */
-export interface Outcome {
+export interface CallbackReport {
   readonly kind: OutcomeKind;
   /** The full name of a lock, or a name in the client's namespace, such as `queue/mail`. */
   readonly name: Buffer | string;
@@ -78,7 +78,7 @@ export class WorkReports {
   }
 
   /** Sends the first outcomes in this tick, because a process often exits after an error. Later ones share a request. */
-  add(outcome: Outcome): void {
+  add(outcome: CallbackReport): void {
     const { closed, isEnabled } = this.#deps;
     if (closed.aborted || !isEnabled()) return;
     const wire = this.#toWire(outcome);
@@ -100,7 +100,7 @@ export class WorkReports {
   }
 
   /** Reports `outcome` once a minute until the timer is canceled, because a restarted member knows no earlier report. */
-  repeat(outcome: Outcome): Timer | undefined {
+  repeat(outcome: CallbackReport): Timer | undefined {
     const { clock, closed, isEnabled } = this.#deps;
     if (!isEnabled()) return undefined;
     const report = (): void => {
@@ -121,7 +121,7 @@ export class WorkReports {
     durationMs = 0,
     delayMs,
     error = '',
-  }: Outcome): WorkOutcome {
+  }: CallbackReport): WorkOutcome {
     const { namespace = Buffer.alloc(0), instance } = this.#deps;
     return {
       kind,

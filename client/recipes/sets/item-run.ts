@@ -13,7 +13,7 @@ import { jittered, JITTERED_MS_MAX, nextJitteredBase } from '../runtime/restart-
 import { runWork, type Thrown, type Work, type WorkEnd } from '../runtime/runner.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { runWatched, stopWatching, type Watched } from '../runtime/watchdog.js';
-import type { Outcome } from '../runtime/work-reports.js';
+import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Worker } from '../runtime/worker.js';
 import { Assignment } from './assignment.js';
 import type { Blame } from './blame.js';
@@ -238,16 +238,16 @@ export class ItemRun {
   }
 
   /** A stalled item has a new owner at once, which waits for the backoff. A partition may wait for `rebalanceDelay`. */
-  #stallReport(): Outcome {
+  #stallReport(): CallbackReport {
     const { noun, rebalanceDelay } = this.#host.spec;
     return this.#outcome('stalled', { delayMs: noun === 'item' ? JITTERED_MS_MAX : rebalanceDelay });
   }
 
-  #report(end: 'failed' | 'returned', fields: Partial<Outcome>): void {
+  #report(end: 'failed' | 'returned', fields: Partial<CallbackReport>): void {
     this.#host.worker.deps.reports?.add(this.#outcome(end, fields));
   }
 
-  #outcome(end: 'failed' | 'returned' | 'stalled', fields: Partial<Outcome>): Outcome {
+  #outcome(end: 'failed' | 'returned' | 'stalled', fields: Partial<CallbackReport>): CallbackReport {
     const { noun, prefix } = this.#host.spec;
     const { token } = this.assignment;
     return { kind: `${noun}-${end}`, name: prefix.slice(0, -1), token, ...this.#names.reported, ...fields };

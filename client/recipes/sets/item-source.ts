@@ -1,7 +1,7 @@
 /** What a partition set and a work set each supply to the workers that share their items. */
 import type { WorkerRecord } from '#common/recipes/sets.js';
 import type { CallbackTrace } from '../runtime/callback-trace.js';
-import type { Outcome } from '../runtime/work-reports.js';
+import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Worker } from '../runtime/worker.js';
 import type { Assignment } from './assignment.js';
 
@@ -24,7 +24,7 @@ export interface ItemNames {
   /** Such as `partition 7`. */
   readonly text: string;
   readonly traced: Pick<CallbackTrace, 'name' | 'partition' | 'item'>;
-  readonly reported: Pick<Outcome, 'partition' | 'item'>;
+  readonly reported: Pick<CallbackReport, 'partition' | 'item'>;
 }
 
 /** One call of `run`, which can span several leases. */

@@ -11,7 +11,7 @@ import { type GrantEntry, hasToken, isHeld, remainingMsOf } from '../../state/mo
 import type { StateMachine } from '../../state/state-machine.js';
 import { type LockRecipe, recipeOfLock } from '../../stats/lock-recipes.js';
 import { NamedRecords } from './named-records.js';
-import type { Outcome } from './outcome.js';
+import type { ReportedOutcome } from './outcome.js';
 import { clientOf, lockObject, type StuckWork } from './work-state.js';
 
 export interface BlockedLocksDeps {
@@ -61,7 +61,7 @@ export class BlockedLocks {
   }
 
   /** Records the timeouts of calls that waited within the holder's own client, and never reached the cluster. */
-  timedOutLocally({ name, token, count, durationMs }: Outcome): void {
+  timedOutLocally({ name, token, count, durationMs }: ReportedOutcome): void {
     const holder = this.#blockerOf(name);
     if (holder === undefined || !hasToken(holder, token)) return;
     const series = this.#seriesOf(name, holder);

@@ -5,7 +5,7 @@ import type { Piece } from './piece.js';
 import type { Subject } from './work-state.js';
 
 /** A fact that a client has reported about its work. `WorkOutcome` in report.proto describes the fields. */
-export interface Outcome {
+export interface ReportedOutcome {
   readonly kind: OutcomeKind;
   readonly name: ByteString;
   readonly partition: number;
@@ -19,14 +19,14 @@ export interface Outcome {
 }
 
 /** Returns the kind of object that `name` names. */
-export function subjectOf({ kind }: Outcome): Subject {
+export function subjectOf({ kind }: ReportedOutcome): Subject {
   if (kind.startsWith('partition-')) return 'partition-set';
   if (kind.startsWith('item-')) return 'work-set';
   return kind === 'job-stalled' ? 'queue' : 'lock';
 }
 
 /** Returns undefined unless the outcome is about a run of an election or of a set's item. */
-export function pieceOf({ kind, name, partition, item = '' }: Outcome): Piece | undefined {
+export function pieceOf({ kind, name, partition, item = '' }: ReportedOutcome): Piece | undefined {
   if (kind.startsWith('partition-')) return { kind: 'partition', name, item: String(partition) };
   if (kind.startsWith('item-')) return { kind: 'item', name, item };
   const isTerm = kind.startsWith('term-') || (kind === 'lock-stalled' && recipeOfLock(name) === 'election');

@@ -1,14 +1,14 @@
 /** Turns the outcomes that clients report into the runs of their pieces of work. */
 import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
 import type { FailingWork } from './failing-work.js';
-import { type Outcome, pieceOf } from './outcome.js';
+import { type ReportedOutcome, pieceOf } from './outcome.js';
 import { RESERVED_MS } from './partitions-check.js';
 import { ownershipOf, type Piece, type PieceState } from './piece.js';
 import { keysUnder, recordOf } from './work-state.js';
 
 const STALLED = 'the callback stalled';
 
-export function recordRun(failing: FailingWork, state: PieceState, outcome: Outcome, now: number): void {
+export function recordRun(failing: FailingWork, state: PieceState, outcome: ReportedOutcome, now: number): void {
   const piece = pieceOf(outcome);
   if (piece === undefined) return;
   const { kind, token, count, durationMs, delayMs = 0, client, error } = outcome;

@@ -16,7 +16,7 @@ import { PeriodicTask } from '../periodic-task.js';
 import type { BlockedLocks } from './blocked-locks.js';
 import type { ExpiredRuns } from './expired-runs.js';
 import type { FailingWork } from './failing-work.js';
-import { type Outcome, pieceOf, subjectOf } from './outcome.js';
+import { type ReportedOutcome, pieceOf, subjectOf } from './outcome.js';
 import { itemText, type PieceState } from './piece.js';
 import { RecentStalls } from './recent-stalls.js';
 import { recordRun } from './reported-runs.js';
@@ -32,7 +32,7 @@ export interface ReportedWorkDeps {
   /** Records the event of a stall. Only the member that the client has reported to calls it. */
   readonly onStall: (holder: LostHolder) => void;
   /** Passes outcomes to the peer's `fromPeer`. Rejects if the peer does not respond. */
-  readonly send: (peer: bigint, outcomes: readonly Outcome[]) => Promise<unknown>;
+  readonly send: (peer: bigint, outcomes: readonly ReportedOutcome[]) => Promise<unknown>;
 }
 
 const INTERVAL_MS = 1_000;
@@ -49,7 +49,7 @@ const DIRECTORIES: Partial<Record<Subject, string>> = {
 export class ReportedWork extends PeriodicTask {
   readonly #deps: ReportedWorkDeps;
   readonly #stalls = new RecentStalls();
-  #unsent: Outcome[] = [];
+  #unsent: ReportedOutcome[] = [];
 
   constructor(deps: ReportedWorkDeps) {
     super(deps.clock, () => INTERVAL_MS);
@@ -57,7 +57,7 @@ export class ReportedWork extends PeriodicTask {
   }
 
   /** Ignores the outcomes of work that `caller` has no permission to do. */
-  fromClient(outcomes: readonly Outcome[], caller: Caller): void {
+  fromClient(outcomes: readonly ReportedOutcome[], caller: Caller): void {
     // A client groups its outcomes by kind, but a term that returned ends only the failures before it.
     for (const outcome of outcomes.toSorted((a, b) => a.token - b.token)) {
       if (!hasDirectory(outcome) || !this.#mayWrite(caller, outcome)) continue;
@@ -69,7 +69,7 @@ export class ReportedWork extends PeriodicTask {
     }
   }
 
-  fromPeer(outcomes: readonly Outcome[]): void {
+  fromPeer(outcomes: readonly ReportedOutcome[]): void {
     for (const outcome of outcomes) this.#record(outcome);
   }
 
@@ -89,12 +89,12 @@ export class ReportedWork extends PeriodicTask {
     for (const { id } of node.machine.members()) if (id !== node.id) send(id, outcomes).catch(() => undefined);
   }
 
-  #mayWrite(caller: Caller, { name }: Outcome): boolean {
+  #mayWrite(caller: Caller, { name }: ReportedOutcome): boolean {
     const write = { kind: 'deleteRange', ...lockKeysOf(name), prevKv: false } as const;
     return this.#deps.node.machine.authorize(caller, write) === undefined;
   }
 
-  #record(outcome: Outcome): void {
+  #record(outcome: ReportedOutcome): void {
     const { clock, state, failing, blockedLocks } = this.#deps;
     const now = clock.now();
     recordRun(failing, state(), outcome, now);
@@ -103,11 +103,11 @@ export class ReportedWork extends PeriodicTask {
   }
 }
 
-function isStall({ kind }: Outcome): boolean {
+function isStall({ kind }: ReportedOutcome): boolean {
   return kind.endsWith('-stalled');
 }
 
-function holderOf(outcome: Outcome): LostHolder {
+function holderOf(outcome: ReportedOutcome): LostHolder {
   const { name, token, client } = outcome;
   const metadata = byteStringFrom(Buffer.from(client));
   const holder = { attempt: '', names: [name], metadata, token, subject: subjectOf(outcome) };
@@ -116,7 +116,7 @@ function holderOf(outcome: Outcome): LostHolder {
 }
 
 /** Without this check, a finding could name another object than the one whose permission was checked. */
-function hasDirectory(outcome: Outcome): boolean {
+function hasDirectory(outcome: ReportedOutcome): boolean {
   const { name } = outcome;
   const directory = DIRECTORIES[subjectOf(outcome)];
   return directory === undefined || name.slice(0, name.lastIndexOf('/') + 1).endsWith(directory);

@@ -5,10 +5,10 @@ import { OUTCOME_KINDS, OUTCOME_NAME_BYTES_MAX, OUTCOMES_MAX } from '#common/wor
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import { type Outcome, outcomeText } from '../../member/work/outcome.js';
+import { type ReportedOutcome, outcomeText } from '../../member/work/outcome.js';
 
 /** Throws INVALID_GRANT if the request exceeds a limit. */
-export function outcomesFromRequest({ outcomes }: ReportRequest): readonly Outcome[] {
+export function outcomesFromRequest({ outcomes }: ReportRequest): readonly ReportedOutcome[] {
   if (outcomes.length > OUTCOMES_MAX)
     throw new QuorateError('INVALID_GRANT', `${outcomes.length} outcomes, at most ${OUTCOMES_MAX}`);
   for (const { kind, name, item = '' } of outcomes) {
@@ -22,7 +22,7 @@ export function outcomesFromRequest({ outcomes }: ReportRequest): readonly Outco
 }
 
 /** Omits the kinds of later releases. */
-export function outcomesFromWire(outcomes: readonly WorkOutcome[]): readonly Outcome[] {
+export function outcomesFromWire(outcomes: readonly WorkOutcome[]): readonly ReportedOutcome[] {
   return outcomes.flatMap((outcome) => {
     const kind = OUTCOME_KINDS.find((known) => known === outcome.kind);
     if (kind === undefined) return [];
@@ -35,7 +35,7 @@ export function outcomesFromWire(outcomes: readonly WorkOutcome[]): readonly Out
   });
 }
 
-export function outcomeToWire(outcome: Outcome): WorkOutcome {
+export function outcomeToWire(outcome: ReportedOutcome): WorkOutcome {
   const item = outcome.item && bytesFrom(outcome.item).toString();
   return { ...outcome, name: bytesFrom(outcome.name), item, token: BigInt(outcome.token) };
 }

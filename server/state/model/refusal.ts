@@ -1,8 +1,8 @@
 /** The outcome of a rejected command. Every member computes the same refusal, and the command changes nothing. */
 import type { ErrorCode } from '../../lib/quorate-error.js';
-import type { Outcome } from './result.js';
+import type { CommandOutcome } from './result.js';
 
-export type Refusal = Extract<Outcome, { readonly ok: false }>;
+export type Refusal = Extract<CommandOutcome, { readonly ok: false }>;
 
 /**
  * Creates a refusal. `detail` is a human-readable text that names the value and the limit. Do not reword the detail of

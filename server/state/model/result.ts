@@ -163,16 +163,16 @@ export interface PendingRange {
   readonly revision: number;
 }
 
-export type Outcome<Result extends CommandResult = CommandResult> =
+export type CommandOutcome<Result extends CommandResult = CommandResult> =
   | { readonly ok: true; readonly result: Result }
   | { readonly ok: false; readonly code: ErrorCode; readonly detail: string };
 
 /** The result of a session write. It is stored, so that a retry gets the same reply. */
 export type SessionResult = Extract<CommandResult, { readonly kind: SessionWrite['kind'] }>;
-export type SessionOutcome = Outcome<SessionResult>;
+export type SessionOutcome = CommandOutcome<SessionResult>;
 
 export interface Applied<Result extends CommandResult = CommandResult> {
-  readonly outcome: Outcome<Result>;
+  readonly outcome: CommandOutcome<Result>;
   /** The store revision after the command. For a retry of an applied write, the revision after the original write. */
   readonly revision: number;
   /** The command is a retry of an applied session write: it gets the stored outcome and is not executed again. */
@@ -247,6 +247,6 @@ export interface RangeResult {
   readonly count: number;
 }
 
-export function isSessionOutcome(outcome: Outcome): outcome is SessionOutcome {
+export function isSessionOutcome(outcome: CommandOutcome): outcome is SessionOutcome {
   return !outcome.ok || isSessionWriteKind(outcome.result.kind);
 }

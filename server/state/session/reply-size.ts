@@ -1,12 +1,12 @@
 /** Estimates the memory that a stored session reply takes. The estimate is identical on every member. */
-import type { KeyValue, Outcome, TxnOpResult } from '../model/result.js';
+import type { KeyValue, CommandOutcome, TxnOpResult } from '../model/result.js';
 
 /** The fixed cost of a reply, and of each transaction operation in it. */
 const REPLY_BYTES = 128;
 const KEY_VALUE_BYTES = 64;
 const QUERY_BYTES = 192;
 
-export function replyBytes(outcome: Outcome): number {
+export function replyBytes(outcome: CommandOutcome): number {
   // Apply compares this size with a limit, so a released text must keep its length.
   if (!outcome.ok) return REPLY_BYTES + outcome.detail.length;
   const { result } = outcome;

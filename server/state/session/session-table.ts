@@ -7,7 +7,14 @@ import { assert } from '#common/assert.js';
 import { SESSION_BYTES } from '../heap-bytes.js';
 import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { Outcome, Revision, SessionInfo, SessionOutcome, StateWrite, TxnOpResult } from '../model/result.js';
+import type {
+  CommandOutcome,
+  Revision,
+  SessionInfo,
+  SessionOutcome,
+  StateWrite,
+  TxnOpResult,
+} from '../model/result.js';
 import { afterAllOf } from '../mvcc/revision.js';
 import { type KeptReply, Session } from './session.js';
 import {
@@ -277,7 +284,7 @@ function keepable(outcome: SessionOutcome): SessionOutcome {
  * holds the query and revision of each range instead of its result, so a retry reads again. The check uses the
  * replicated compacted revision, so all members agree.
  */
-export function checkAge(outcome: Outcome, compactedRevision: number): Refusal | undefined {
+export function checkAge(outcome: CommandOutcome, compactedRevision: number): Refusal | undefined {
   if (!outcome.ok || outcome.result.kind !== 'txn') return undefined;
   const lost = firstLost(outcome.result.results, compactedRevision);
   if (lost === undefined) return undefined;

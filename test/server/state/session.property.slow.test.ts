@@ -8,7 +8,7 @@ import { deepStrictEqual } from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../server/lib/random.js';
 import type { Command, Stamp } from '../../../server/state/model/command.js';
-import type { Applied, Outcome, RangeResult, TxnOpResult } from '../../../server/state/model/result.js';
+import type { Applied, CommandOutcome, RangeResult, TxnOpResult } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
 import { clusterTime, compact, put, range, sessionOpen, txn, VOID } from './commands.js';
 import { KvGenerator } from './kv-generator.js';
@@ -22,7 +22,7 @@ const STEPS = 150;
 const TERM = 3;
 
 interface Reply {
-  readonly outcome: Outcome;
+  readonly outcome: CommandOutcome;
   readonly revision: number;
   /** The results of the ranges in the write, in order. */
   readonly reads: readonly RangeResult[];
@@ -215,11 +215,11 @@ function voided({ revision }: StateMachine): Applied {
   return { outcome: { ok: true, result: { kind: 'void' } }, revision, events: [], writes: [] };
 }
 
-function codeOf(outcome: Outcome): string {
+function codeOf(outcome: CommandOutcome): string {
   return outcome.ok ? 'ok' : outcome.code;
 }
 
-function pendingOf(outcome: Outcome): Extract<TxnOpResult, { kind: 'range' }>[] {
+function pendingOf(outcome: CommandOutcome): Extract<TxnOpResult, { kind: 'range' }>[] {
   const collect = (op: TxnOpResult): Extract<TxnOpResult, { kind: 'range' }>[] => {
     if (op.kind === 'range') return [op];
     return op.kind === 'txn' ? op.results.flatMap(collect) : [];

@@ -5,7 +5,7 @@
  * time. From feature level 6 on, closing a session deletes it. The model keeps every outcome for as long as the session exists.
  */
 import type { Command, Stamp } from '../../../server/state/model/command.js';
-import type { Applied, Outcome } from '../../../server/state/model/result.js';
+import type { Applied, CommandOutcome } from '../../../server/state/model/result.js';
 
 export interface StampedEntry {
   readonly index: number;
@@ -24,11 +24,11 @@ export interface SessionViolation {
 
 type Turn =
   | { readonly kind: 'takesEffect' }
-  | { readonly kind: 'again'; readonly outcome: Outcome; readonly revision: number }
+  | { readonly kind: 'again'; readonly outcome: CommandOutcome; readonly revision: number }
   | { readonly kind: 'refused'; readonly code: string };
 
 interface Kept {
-  readonly outcome: Outcome;
+  readonly outcome: CommandOutcome;
   readonly revision: number;
 }
 

@@ -3,14 +3,14 @@ import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
 import { WorkOutcome } from '../../../../proto/gen/quorate/v1/report.js';
 import { FailingWork, ITEMS_MAX } from '../../../../server/member/work/failing-work.js';
 import { RECORDS_MAX } from '../../../../server/member/work/named-records.js';
-import type { Outcome } from '../../../../server/member/work/outcome.js';
+import type { ReportedOutcome } from '../../../../server/member/work/outcome.js';
 import { FORWARDED_MAX, ReportedWork } from '../../../../server/member/work/reported-work.js';
 import { outcomesFromRequest, outcomeToWire } from '../../../../server/rpc/admin/work-outcomes.js';
 import { MEMBER } from '../../../../server/state/model/caller.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { TestClock } from '../../../../server/testing/test-clock.js';
 
-const TERM: Outcome = {
+const TERM: ReportedOutcome = {
   kind: 'term-failed',
   name: 'election/e',
   partition: 0,
@@ -25,7 +25,7 @@ const RUN = { kind: 'partition-failed', name: 'partitions/p', count: 3 } as cons
 function startMember() {
   const clock = new TestClock();
   const members = [1n, 2n].map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] }));
-  const forwarded: Outcome[] = [];
+  const forwarded: ReportedOutcome[] = [];
   const machine = StateMachine.create({ members });
   const state = () => ({ machine, ageOf: () => 0, heldMs: () => 0 });
   const failing = new FailingWork(state);
@@ -43,7 +43,7 @@ function startMember() {
     },
   });
   work.start();
-  const report = (...outcomes: readonly Partial<Outcome>[]): void =>
+  const report = (...outcomes: readonly Partial<ReportedOutcome>[]): void =>
     work.fromClient(
       outcomes.map((one) => ({ ...TERM, ...one })),
       MEMBER,
