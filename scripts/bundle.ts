@@ -1,13 +1,13 @@
 /** Bundles a command into one file, because resolving and linking its modules takes most of its startup time. */
 import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
-import { build, type Metafile, type Plugin } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
 
 const root = join(import.meta.dirname, '..');
 /** Packages that stay out of the bundle: they load files of their own, or are resolved at run time. */
 const external = ['rocksdb', 'classic-level', 'node-forge', 'bcryptjs', 'yaml', '@grpc/reflection'];
 
-/** Bundles the module `entry` into the file `command`. Returns the folders of the npm packages that it includes. */
+/** Bundles the module `entry` into the file `command`. Returns the files that it includes. */
 export async function bundleCommand(entry: string, command: string): Promise<readonly string[]> {
   const outfile = join(root, command);
   const { metafile } = await build({
@@ -27,7 +27,7 @@ export async function bundleCommand(entry: string, command: string): Promise<rea
   });
   await writeFile(outfile, asLatin1(await readFile(outfile, 'utf8')));
   await chmod(outfile, 0o755);
-  return packagesIn(metafile);
+  return Object.keys(metafile.inputs);
 }
 
 /**
@@ -36,12 +36,6 @@ export async function bundleCommand(entry: string, command: string): Promise<rea
  */
 function asLatin1(source: string): string {
   return source.replace(/[\u0100-\uffff]/g, (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`);
-}
-
-/** Returns the folders of the npm packages that a bundle includes. */
-export function packagesIn(metafile: Metafile): readonly string[] {
-  const packageOf = /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/;
-  return Object.keys(metafile.inputs).flatMap((file) => packageOf.exec(file) ?? []);
 }
 
 /** Keeps `import.meta` of our modules pointing at the original file, so that they find their worker scripts. */

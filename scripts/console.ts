@@ -2,12 +2,11 @@
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build, type BuildOptions } from 'esbuild';
-import { packagesIn } from './bundle.js';
 
 const root = join(import.meta.dirname, '..');
 const target = join(root, 'dist/console');
 
-/** Returns the folders of the npm packages that the bundles include. */
+/** Returns the files that the bundles include. */
 export async function buildConsole(): Promise<readonly string[]> {
   const shared = {
     absWorkingDir: root,
@@ -36,5 +35,5 @@ export async function buildConsole(): Promise<readonly string[]> {
     }),
   ]);
   for (const file of ['index.html', 'icon.svg']) await cp(join(root, 'console/page', file), join(target, file));
-  return results.flatMap(({ metafile }) => packagesIn(metafile));
+  return results.flatMap(({ metafile }) => Object.keys(metafile.inputs));
 }

@@ -22,6 +22,7 @@ import { buildConsole } from './console.js';
 import { embedCronParser } from './cron-parser.js';
 import { makeStructural, withdrawInternals } from './declarations.js';
 import { entryPoints } from './entry-points.js';
+import { licensesOf } from './licenses.js';
 import { removeStaleOutputs } from './stale-outputs.js';
 
 const root = join(import.meta.dirname, '..');
@@ -36,11 +37,12 @@ const addedFolders = ['package', 'common'];
 await cleanWorkspaces();
 await forwardFormerPaths();
 await assemble(['proto', 'common', 'client', 'server', 'ctl', 'testing']);
-await embedCronParser();
+const cronParserInputs = await embedCronParser();
 await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
 await writeFenceSql();
 await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
+  ...cronParserInputs,
   ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
   ...(await bundleCommand('dist/ctl/main.js', 'dist/ctl/quoratectl.cjs')),
   ...(await buildConsole()),
@@ -48,7 +50,7 @@ const bundled = [
 // The CommonJS build and the bundles above are made from the separate modules.
 await mergeClientModules();
 await assembleClientPackage();
-await writeFile(join(root, 'dist/licenses.txt'), await licensesOf([...new Set(bundled)].toSorted()));
+await writeFile(join(root, 'dist/licenses.txt'), await licensesOf(root, bundled));
 
 async function cleanWorkspaces(): Promise<void> {
   await removeStaleOutputs(join(root, 'proto/dist'), join(root, 'proto/gen'));
@@ -149,23 +151,6 @@ async function bundleWorker(file: string): Promise<void> {
     platform: 'node',
     format: 'esm',
   });
-}
-
-/** Returns the license texts of the bundled packages, which are given by their folders. */
-async function licensesOf(packages: readonly string[]): Promise<string> {
-  const parts = [
-    'The commands and the web console of this package contain parts of other packages. These are their licenses.',
-  ];
-  for (const folder of packages) {
-    const { name, version, license } = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8')) as Record<
-      string,
-      string
-    >;
-    const file = (await readdir(join(root, folder))).find((entry) => /^licen[cs]e/i.test(entry));
-    const text = file === undefined ? '' : await readFile(join(root, folder, file), 'utf8');
-    parts.push(`# ${name} ${version}: ${license}`, text.trim());
-  }
-  return `${parts.join('\n\n')}\n`;
 }
 
 async function toCommonJs(code: string): Promise<string> {
