@@ -4,8 +4,16 @@ import type { ParseRule } from './rule-parser.js';
 import { type Slots, slotsOf } from './slots.js';
 import type { Spec } from './spec.js';
 
-/** The highest value of each field, from seconds to weekdays. */
-const FIELD_MAX = [59, 59, 23, 31, 12, 6];
+/** The fields of a rule. A rule with five fields omits the first. The values of a field repeat in each `period`. */
+const FIELDS = [
+  { unit: 'second', period: 'minute', min: 0, max: 59 },
+  { unit: 'minute', period: 'hour', min: 0, max: 59 },
+  { unit: 'hour', period: 'day', min: 0, max: 23 },
+  { unit: 'day', period: 'month', min: 1, max: 31 },
+  { unit: 'month', period: 'year', min: 1, max: 12 },
+  { unit: 'weekday', period: 'week', min: 0, max: 6 },
+] as const;
+const STEPPED_ITEM = /^(?:[*?]|(\w+)(?:-\w+)?)\/(\d+)$/;
 
 /**
  * Returns the rule in node-cron's spelling, which is stored so that clients of every release can parse it. A rule that
@@ -21,7 +29,9 @@ export function portableRule(rule: string, parse: ParseRule): string {
     return rule;
   } catch {
     const fields = splitFields(rule);
-    const respelled = fields.map((field, index) => respell(field, FIELD_MAX.at(index - fields.length) ?? 0)).join(' ');
+    const respelled = fields
+      .map((field, index) => respell(field, FIELDS.at(index - fields.length)?.max ?? 0))
+      .join(' ');
     parse(respelled);
     return respelled;
   }
@@ -43,10 +53,32 @@ export function dayFieldsWarning(rule: string): string | undefined {
   );
 }
 
+/** Returns a warning if a step is larger than its field. Such a step matches only the first value of its range. */
+export function stepWarning(rule: string): string | undefined {
+  const fields = splitFields(rule);
+  const problems = FIELDS.slice(-fields.length).flatMap(({ unit, period, min, max }, index) =>
+    (fields[index] ?? '').split(',').flatMap((item) => {
+      const [, first = min, step = 0] = STEPPED_ITEM.exec(item) ?? [];
+      const size = max - min + 1;
+      if (Number(step) <= size) return [];
+      return `${item} matches only ${unit} ${first} of each ${period}, because the field has ${size} values`;
+    }),
+  );
+  if (problems.length === 0) return undefined;
+  return (
+    `rule ${JSON.stringify(rule)} has a step that is larger than its field: ${problems.join('; ')}. ` +
+    "Put a longer interval into a larger field, as in '0 */2 * * *' for every 2 hours"
+  );
+}
+
 function findRuleError(rule: string): string | undefined {
   if (/^(CRON_)?TZ=/.test(rule)) return 'remove the TZ= or CRON_TZ= prefix and pass the zone as the timezone option';
-  if (/^@(every|reboot)\b/.test(rule))
-    return "@every and @reboot name no fixed times: use a rule such as '*/5 * * * *'";
+  if (/^@(every|reboot)\b/.test(rule)) {
+    return (
+      "@every and @reboot name no fixed times: use a rule such as '*/5 * * * *' for every 5 minutes, or '0 */2 * * *' " +
+      'for every 2 hours. A step restarts in each hour or day, so no single rule runs every 90 minutes'
+    );
+  }
   return undefined;
 }
 

@@ -10,7 +10,7 @@ import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronDeps } from './cron-deps.js';
-import { dayFieldsWarning, portableRule } from './crontab.js';
+import { dayFieldsWarning, portableRule, stepWarning } from './crontab.js';
 import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
@@ -178,6 +178,7 @@ export class Schedules {
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
     this.#warn(name, timezoneWarning(spec.timezone));
+    this.#warn(name, stepWarning(given.rule));
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
     checkOptions(this.#deps, 'client.cron', options, CRON_OPTIONS);
     if (replace) void this.#open.get(name)?.close({ timeout: Infinity });

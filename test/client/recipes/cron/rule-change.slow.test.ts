@@ -1,6 +1,6 @@
 /** Tests rule changes, crontab syntax, and application keys under a schedule's prefix. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { portableRule, ruleSlots } from '../../../../client/recipes/cron/crontab.js';
+import { portableRule, ruleSlots, stepWarning } from '../../../../client/recipes/cron/crontab.js';
 import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
 import { specFrom } from '../../../../client/recipes/cron/spec.js';
 import type { CronOptions } from '../../../../client/index.js';
@@ -64,6 +64,38 @@ describe('crontab compatibility', () => {
       expect.stringMatching(/^a: .*Asia\/Dhaka/),
       expect.stringMatching(/^a: .*both day fields/),
     ]);
+  });
+
+  it('warns of a step that is larger than its field, and runs the schedule', async () => {
+    await all.start('a', { rule: '*/90 * * * * *' });
+    await all.until(130);
+    expect(all.slots).toEqual(['00:01:00', '00:02:00']);
+    expect(all.warnings).toEqual([expect.stringContaining('*/90 matches only second 0 of each minute')]);
+  });
+
+  it.each([
+    ['*/90 * * * *', '*/90 matches only minute 0 of each hour, because the field has 60 values', '0 * * * *'],
+    ['5/61 * * * *', '5/61 matches only minute 5 of each hour', '5 * * * *'],
+    ['?/90,30 * * * *', '?/90 matches only minute 0 of each hour', '0,30 * * * *'],
+    ['0 2-20/36 * * *', '2-20/36 matches only hour 2 of each day', '0 2 * * *'],
+    ['0 0 */45 * *', '*/45 matches only day 1 of each month', '0 0 1 * *'],
+    ['0 0 1 mar/18 *', 'mar/18 matches only month mar of each year', '0 0 1 3 *'],
+    ['0 0 * * */14', '*/14 matches only weekday 0 of each week', '0 0 * * 0'],
+    ['*/90 */25 * * *', '60 values; */25 matches only hour 0 of each day', '0 0 * * *'],
+  ])('names the times at which the oversized step of %s runs', async (rule, text, equivalent) => {
+    const parse = await loadParser();
+    expect(stepWarning(rule)).toContain(text);
+    expect(parse(portableRule(rule, parse))).toEqual(parse(equivalent));
+  });
+
+  it.each(['*/60 */60 */24 */31 */12 */7', '*/45 * * * *', '0 0 L * 5#2', '@daily'])(
+    'does not warn of the steps of %s',
+    (rule) => expect(stepWarning(rule)).toBeUndefined(),
+  );
+
+  it('rejects @every with examples, and with the limit of a step', async () => {
+    const parse = await loadParser();
+    expect(() => portableRule('@every 90m', parse)).toThrow(/every 2 hours.*no single rule runs every 90 minutes/);
   });
 });
 
