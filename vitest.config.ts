@@ -1,7 +1,7 @@
 /**
  * The test projects. A file's suffix selects its project. All import the sources; all but `unit` also start the build.
  *
- *   unit      `*.test.ts`: fast tests of single modules, and one smoke test of a cluster. Budget: one minute.
+ *   unit      `*.test.ts`: fast tests of single modules, and one smoke test of a cluster. Budget: two minutes.
  *   slow      `*.slow.test.ts`: servers on loopback, child processes, large randomized runs, the checkers.
  *             QUORATE_GATE=1 omits `TOOL_TESTS`.
  *   long      `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.

@@ -1,10 +1,11 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { AdminRpc } from '../../../../client/admin/rpc.js';
 import type { ClientState } from '../../../../client/calls/caller.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
 import {
   EARLY_REQUESTS_MAX,
   BACKLOG_INTERVAL_MS,
+  hasFakeTimers,
   UNSENT_MAX,
   REPORT_INTERVAL_MS,
   WorkReports,
@@ -118,4 +119,11 @@ describe('WorkReports', () => {
     await clock.advance(60_000);
     expect(requests).toMatchObject([[{ count: 1 }]]);
   });
+});
+
+it("hasFakeTimers detects a setTimeout that is a mock function, as under Jest's legacy fake timers", () => {
+  expect(hasFakeTimers()).toBe(false);
+  const spy = vi.spyOn(globalThis, 'setTimeout');
+  onTestFinished(() => spy.mockRestore());
+  expect(hasFakeTimers()).toBe(true);
 });
