@@ -34,12 +34,15 @@ describe.each(KINDS)('$noun with the fault $fault', ({ noun, fault }) => {
     const shape = { count: 32, ageMs: 11 * MINUTE, isPartitions, ...SHAPES[name] };
     it('one broken item', () => checkBrokenItem(shape, fault));
     it('one broken worker', () => checkBrokenWorkers(shape, fault));
-    if (shape.workerCount !== 2 && shape.event !== 'crash')
-      it('two broken workers', () => checkBrokenWorkers(shape, fault, ['a', 'b']));
-    if (!isPartitions || fault !== 'block')
-      it.each([10_000, 3 * MINUTE])('a database outage of %i ms', (ms) => checkDatabaseOutage(shape, fault, ms));
-    if (shape.event === undefined && shape.rebalanceDelay === undefined)
-      it.each([true, false])('a rolling deploy (surge: %s)', (isSurge) => checkDeploy(shape, fault, isSurge));
+    const hasThirdWorker = shape.workerCount !== 2 && shape.event !== 'crash';
+    it.each(hasThirdWorker ? [[['a', 'b']]] : [])('the broken workers %j', (names) =>
+      checkBrokenWorkers(shape, fault, names),
+    );
+    // A partition does not run beside its hung callback.
+    const outagesMs = isPartitions && fault === 'block' ? [] : [10_000, 3 * MINUTE];
+    it.each(outagesMs)('a database outage of %i ms', (ms) => checkDatabaseOutage(shape, fault, ms));
+    const deploys = shape.event === undefined && shape.rebalanceDelay === undefined ? [true, false] : [];
+    it.each(deploys)('a rolling deploy (surge: %s)', (isSurge) => checkDeploy(shape, fault, isSurge));
   });
 });
 
