@@ -1,5 +1,5 @@
 /** A piece of work is an election, a partition, or an item of a work set. This module reads its state. */
-import { PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
+import { type KeyLayout, PARTITIONS_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
 import { decodeWorker, OWNERS, WORKERS } from '#common/recipes/sets.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { type GrantEntry, isHeld } from '../../state/model/grant-entry.js';
@@ -17,7 +17,10 @@ export interface Piece {
   readonly itemKeys?: ForeignKeys | undefined;
 }
 
-export const SET_LAYOUTS = { partition: PARTITIONS_LAYOUT, item: WORK_SET_LAYOUT } as const;
+export const SET_LAYOUTS: Readonly<Record<'partition' | 'item', KeyLayout>> = {
+  partition: PARTITIONS_LAYOUT,
+  item: WORK_SET_LAYOUT,
+};
 
 export interface PieceState extends WorkState {
   /** Returns how long a holder has had its lock. */
