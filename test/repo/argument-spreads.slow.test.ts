@@ -13,7 +13,6 @@ const REVIEWED: Readonly<Record<string, readonly [count: number, bound: string]>
   'client/core/connection-policy.ts': [1, 'endpoints and members'],
   'client/core/dial-deadlines.ts': [1, 'SLOTS_MAX'],
   'client/recipes/cron/plan.ts': [1, 'the pending retries of one schedule'],
-  'client/recipes/sets/set-writer.ts': [1, 'the kinds of writes'],
   'console/api/members.ts': [1, 'members'],
   'console/page/graphics.tsx': [3, 'members'],
   'ctl/commands/maintenance.ts': [1, 'members'],

@@ -1,6 +1,6 @@
 /** Measures how late expiring locks end on three members with the default Raft timeouts, also after a leader's crash. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Client, connect } from '@quorate/client';
+import { type Client, createClient } from '@quorate/client';
 import { Cluster } from '../../harness/cluster.js';
 import { aligned } from './report.js';
 
@@ -11,9 +11,9 @@ const WARM_UP_ROUNDS = 10;
 
 export async function runDuration(rounds: number, nodeArgs: readonly string[]): Promise<string> {
   const cluster = await Cluster.start({ program: 'quorate', nodeArgs });
+  const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
+  const client = createClient(endpoints, { timeout: 60_000 });
   try {
-    const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-    await using client = await connect(endpoints, { timeout: 60_000 });
     for (let round = 0; round < WARM_UP_ROUNDS; round += 1) await lateMs(client, 1_000);
     const rows = [['late, ms', 'min', 'median', 'max', 'target']];
     const measure = async (title: string, limitMs: number, round: () => Promise<number>): Promise<void> => {
@@ -30,6 +30,7 @@ export async function runDuration(rounds: number, nodeArgs: readonly string[]): 
     );
     return aligned(rows);
   } finally {
+    await client.close();
     await cluster.end();
   }
 }

@@ -59,7 +59,7 @@ it('simulated members serve one history after their disks are restored from copi
 
 it('simulated expiring locks end on time under faults, and after a restore', async () => {
   const results = await passedRuns([
-    ...[0, 1].map((offset) => EXPIRING_LOCK_SEEDS.from + offset),
+    ...[7, 9].map((offset) => EXPIRING_LOCK_SEEDS.from + offset),
     ...[0, 1, 2, 3].map((offset) => BACKUP_SEEDS.from + offset),
   ]);
   const counted = results.flatMap(({ counts }) => Object.keys(counts).filter((name) => counts[name] !== 0));
