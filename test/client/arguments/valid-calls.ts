@@ -47,6 +47,7 @@ const WRITE = { ...CALL, ...LEASE };
 const BOUNDS = unset('min max ttl');
 const WATCH = unset('from signal');
 const LIFETIME = unset('ttl releaseOnDisconnect outageGrace');
+const EXPIRY = { duration: 1_000, owner: 'o' };
 const ACQUIRE = { ...CALL, ...LIFETIME, ...unset('lease priority lockDelay metadata'), read: ['k'] };
 const RUN = { ...CALL, ...unset('lease stopTimeout') };
 const WORKER = { ...LIFETIME, ...unset('signal stopTimeout') };
@@ -94,6 +95,8 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       del: [RANGE, {}],
       fence: [name, lock],
       cmp: ['k'],
+      extendLock: [client, name, { ...EXPIRY, ...CALL }],
+      releaseLock: [client, name, { owner: EXPIRY.owner, ...CALL }],
       isLive: [client],
       isReady: [client],
       whenHeld: [lock, CALL],
@@ -248,7 +251,13 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
   },
   Mutex: {
     create: ({ client, name }) => client.mutex(name),
-    calls: () => ({ acquire: [ACQUIRE], tryAcquire: [CALL], run: [idle, RUN], tryRun: [idle, RUN] }),
+    calls: () => ({
+      acquire: [ACQUIRE],
+      tryAcquire: [CALL],
+      'tryAcquire with a duration': [EXPIRY],
+      run: [idle, RUN],
+      tryRun: [idle, RUN],
+    }),
   },
   RwLock: {
     create: ({ client, name }) => client.rwLock(name),
