@@ -129,12 +129,14 @@ export class Worker {
   async drain(stopTimeout: number, running: Iterable<Promise<unknown>>): Promise<void> {
     const { clock, tasks } = this.deps;
     const { signal } = this.lease;
-    const ended = Promise.allSettled(running);
+    let hasEnded = false;
+    const ended = Promise.allSettled(running).then(() => (hasEnded = true));
     const isAbandoning = (): boolean => tasks.stopSignal.aborted && !signal.aborted && tasks.hasCallbackOf(this.#task);
     await waitAtMost(clock, stopTimeout, ended, signal);
     if (isAbandoning() && tasks.closeCalls.unblock(this.#task).length > 0)
       await waitAtMost(clock, RETURN_MS, ended, signal);
-    if (isAbandoning()) this.warn(stopTimeoutWarning(stopTimeout));
+    // A callback that has stalled earlier may still run, but a longer `stopTimeout` would not wait for it.
+    if (isAbandoning() && !hasEnded) this.warn(stopTimeoutWarning(stopTimeout));
   }
 
   end(reason: unknown): void {

@@ -2,6 +2,7 @@
 import type { ItemFailure } from '#common/recipes/sets.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import { BATCH_OPS } from '../runtime/worker.js';
+import { releaseEarly } from './early-release.js';
 import { ItemRun, type RunHost } from './item-run.js';
 import { Placement } from './placement.js';
 import type { SetBoard } from './set-board.js';
@@ -131,15 +132,20 @@ export class OwnedItems {
     return runs;
   }
 
-  /** Stops all items, and waits for their functions. The revocation of the lease then releases all at once. */
+  /** Stops all items, and waits for their functions. The revocation of the lease then releases the remaining ones. */
   async stopAll(): Promise<void> {
     const { worker, spec } = this.#host;
     const runs = [...this.runs.values()];
     for (const { assignment } of runs) assignment.windDown('the worker is stopping');
+    const drained = new AbortController();
+    // Partitions move together, as they do from workers of earlier releases.
+    if (spec.noun === 'item' && worker.stopSignal.aborted)
+      releaseEarly(worker, spec.prefix, runs, drained.signal).catch(() => undefined);
     await worker.drain(
       spec.stopTimeout,
       runs.map(({ running }) => running),
     );
+    drained.abort();
     for (const run of runs) run.end('the worker has stopped');
   }
 

@@ -71,10 +71,10 @@ export function unownedTimes(
     delaying.length > 0 && delaying.every(({ record }) => workers.length < (record.expected ?? 0));
   if (isMissingWorker || oldest.record.returning === true) return undefined;
   const since = delaying.reduce((last, { kv }) => Math.max(last, kv.modRevision), oldest.kv.createRevision);
-  const leases = new Set(workers.map(({ kv }) => kv.lease));
   return (id) => {
     const owner = state.machine.keyIndex.keys.get(prefix + OWNERS + id);
-    const isOwned = owner?.live !== undefined && leases.has(owner.live.lease);
+    // A stopping worker deletes its own key before its last items.
+    const isOwned = owner?.live !== undefined && owner.live.lease !== 0n;
     return isOwned ? 0 : state.ageOf(Math.max(since, owner?.modRevision ?? 0));
   };
 }

@@ -88,7 +88,7 @@ export async function startFleet(count: number, options: FleetOptions = {}, seed
       cluster.kill(client);
       for (const [key, start] of working) if (start.worker === worker) working.delete(key);
     };
-    return { client, running, kill, stop: () => (stopping.abort(), cluster.advanceUntil(running)) };
+    return { client, running, kill, stopping, stop: () => (stopping.abort(), cluster.advanceUntil(running)) };
   };
   const add = async (more: number): Promise<void> => {
     const puts = Array.from({ length: more }, () => put(`tenants/t${(world.added += 1)}`, '1'));

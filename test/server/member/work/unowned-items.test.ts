@@ -23,7 +23,7 @@ function startSet(owned: number) {
     const [problem] = await unowned.check({ machine, ageOf: () => 60_000 }, SET, search, 0);
     return { problem, slices, visited: keysLeft - search.keysLeft, isComplete: search.isComplete };
   };
-  return { put, check };
+  return { machine, put, check };
 }
 
 describe('UnownedItems', () => {
@@ -41,6 +41,13 @@ describe('UnownedItems', () => {
     await check();
     put(`${SET.prefix}owners/deleted`);
     expect(await check()).toMatchObject({ problem: { count: 1 } });
+  });
+
+  it('does not report the last item of a stopping worker, which has deleted its own key', async () => {
+    const { machine, put, check } = startSet(1);
+    machine.apply({ kind: 'leaseGrant', id: 2n, ttlMs: 10_000 });
+    put(`${SET.prefix}owners/0`, '', 2n);
+    expect(await check()).toMatchObject({ problem: undefined, visited: 1 });
   });
 
   it('pauses after each long key, and ends at its limit', async () => {
