@@ -165,8 +165,11 @@ const KINDS: Readonly<Record<string, Kind>> = {
       headline: `a callback of ${short} has stalled`,
       what: `${pluralize(count, 'callback')} of ${name} stalled in the last ${age}, most recently${client && ` on ${client}`}${subject === 'work-set' ? listOf('. Stalled items: ', items.map(quoted)) : listOf('. Stalled partitions: ', items)}`,
       effect: 'the client has aborted the callback, which may still be running',
-      advice:
-        'find out what the callback waited for, and restart that process if it still hangs. If the callback is only slow, raise progressTimeout or jobTimeout. This finding ends ten minutes after the last stall',
+      advice: `${
+        subject === 'work-set'
+          ? 'find out what the callback waited for. The item runs again by itself. If the callback is only slow, raise progressTimeout'
+          : 'find out what the callback waited for, and restart that process if it still hangs. If the callback is only slow, raise progressTimeout or jobTimeout'
+      }. This finding ends ten minutes after the last stall`,
     }),
   },
 };
