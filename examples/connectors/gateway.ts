@@ -1,8 +1,11 @@
 /** Answers `GET /DEVICE` on the instance that runs the device's item, whichever instance receives the request. */
 import { once } from 'node:events';
 import type { RequestListener } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, type WorkItem, workSet } from 'quorate';
 import { z } from 'zod';
+
+type Reply = [status: number, body?: string];
 
 /** `address` is the URL at which the other instances reach the returned listener. */
 export function startGateway(client: Client, address: string): RequestListener {
@@ -16,10 +19,10 @@ export function startGateway(client: Client, address: string): RequestListener {
   }
   void devices.run(hold, { address });
 
-  async function respond(key: string, isForwarded: boolean): Promise<[status: number, body?: string]> {
+  async function respond(key: string, isForwarded: boolean): Promise<Reply> {
     const item = local.get(key);
     if (item !== undefined) return [200, `${item.value} at ${address}`];
-    if (isForwarded) return [503]; // the item has moved meanwhile
+    if (isForwarded) return [503]; // the item has moved, or waits for its retry
     const status = await devices.status(key);
     if (status?.address === undefined) return [status === null ? 404 : 503];
     const options = { headers: { 'x-forwarded-once': '1' }, signal: AbortSignal.timeout(5_000) };
@@ -27,12 +30,18 @@ export function startGateway(client: Client, address: string): RequestListener {
     return [response.status, await response.text()];
   }
 
+  async function respondWithRetries(key: string, isForwarded: boolean): Promise<Reply> {
+    for (let retries = isForwarded ? 0 : 10; ; retries -= 1) {
+      const reply = await respond(key, isForwarded).catch((): Reply => [503]);
+      if (reply[0] !== 503 || retries === 0) return reply;
+      await sleep(200);
+    }
+  }
+
   return ({ url = '', headers }, response) => {
     const key = /^\/([\w-]+)$/.exec(url)?.[1];
     if (key === undefined) return void response.writeHead(404).end();
-    respond(key, 'x-forwarded-once' in headers).then(
-      ([status, body]) => response.writeHead(status).end(body),
-      () => response.writeHead(503).end(),
-    );
+    const replying = respondWithRetries(key, 'x-forwarded-once' in headers);
+    void replying.then(([status, body]) => response.writeHead(status).end(body));
   };
 }

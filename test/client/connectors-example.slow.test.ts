@@ -144,6 +144,6 @@ it('the gateway forwards a request to the instance of its item', async () => {
   const forwarded = await Promise.all([a, b].map(({ get }) => get('lamp', { 'x-forwarded-once': '1' })));
   expect([forwarded.filter((result) => result === 503).length, await b.get('unknown')]).toEqual([1, 404]);
   await a.client.close();
-  await expect.poll(() => a.get('lamp')).toBe(503);
-  await expect.poll(() => ownersVia(b)).toEqual([`on at ${b.address}`, `off at ${b.address}`]);
+  expect(await ownersVia(b)).toEqual([`on at ${b.address}`, `off at ${b.address}`]);
+  expect(await a.get('lamp', { 'x-forwarded-once': '1' })).toBe(503);
 });
