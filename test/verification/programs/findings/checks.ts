@@ -113,7 +113,8 @@ function recoveredAt(world: World, service: ServiceRun): number {
 function itemRecoveredAt({ now }: World, service: ServiceRun, runs: readonly Run[]): number {
   const lastFailed = runs.findLast(({ failedAt }) => failedAt !== undefined);
   if (lastFailed === undefined) return -Infinity;
-  const recoveryMs = recoveryMsAfter(runs, noticeMs(service) + REPORT_MS) * AGE_TOLERANCE + LATENCY_MS;
+  const lateMs = LATENCY_MS + (recipeOf(service).jitterMs ?? 0);
+  const recoveryMs = recoveryMsAfter(runs, noticeMs(service) + REPORT_MS) * AGE_TOLERANCE + lateMs;
   const endOf = ({ token, startedAt, endedAt = now, hasReturned }: Run): number => {
     // A callback that keeps its item may have left work running. Its return counts only after an error of that owner.
     const mayEndByReturn = recipeOf(service).keepsReturned !== true || token === lastFailed.token;

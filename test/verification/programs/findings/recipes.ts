@@ -33,6 +33,8 @@ export interface Recipe {
   readonly failing?: { readonly code: string; readonly item: string };
   /** A callback that returns keeps its item, so its run continues. */
   readonly keepsReturned?: boolean;
+  /** How much later than a retry the members may assume its start, because they do not know its jitter. */
+  readonly jitterMs?: number;
 }
 
 const LEASE = { ttl: [3_000, 5_000, 20_000], outageGrace: [10_000, 900_000] };
@@ -85,6 +87,7 @@ export const RECIPES: Readonly<Record<string, Recipe>> = {
     release: ({ operator }, { name }, { item }) => operator.kv.delete(`work-sets/${name}/owners/${item}`),
     unserved: 'items-unowned',
     failing: { code: 'items-failing', item: 'globex' },
+    jitterMs: 15_000,
     keepsReturned: true,
   },
   /** One process holds a mutex, and the others wait for it until they shut down. */
