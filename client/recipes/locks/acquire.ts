@@ -36,7 +36,6 @@ import type { BackgroundReleases } from './background-releases.js';
 import type { CrowdLimits } from './crowd-limits.js';
 import { waitInCrowd, type WhileCrowded } from './crowded-wait.js';
 import { EarlyAcquire } from './early-acquire.js';
-import { isDuration } from './expiry-options.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
 import { isTimeout, queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
@@ -207,7 +206,7 @@ function surplusRefusal(deps: GrantDeps, spec: GrantSpec, options: AcquireOption
 
 /** Reports the options that would have no effect. */
 export function checkAcquireOptions(policy: OptionPolicy, target: GrantKind, options: AcquireOptions): void {
-  checkOptions(policy, `the ${target}`, options, ACQUIRE_OPTIONS, isDuration);
+  checkOptions(policy, `the ${target}`, options, ACQUIRE_OPTIONS);
   if (options.lease !== undefined && options.ttl !== undefined)
     warnOrThrow(
       policy,

@@ -2,7 +2,7 @@
 import { DURATION_MS_MAX } from '#common/lock-duration.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { invalid } from '../../core/numbers.js';
-import { type OptionFilter, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
+import { type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 
 /** Options of `mutex` and `multiLock` for a lock that ends after a fixed time, like a lock in Redis. */
@@ -24,8 +24,10 @@ export interface ExpiryOptions {
 /** The options that only a renewed lock can honor. */
 const LEASE_OPTIONS = ['ttl', 'lease', 'outageGrace', 'releaseOnDisconnect'] as const;
 
-/** Selects the option that a call without expiring locks must reject: its caller would rely on an expiry that never comes. */
-export const isDuration: OptionFilter = (name) => name === 'duration';
+/** Returns whether `options` request an expiring lock. A `duration` of null only causes a warning, as in earlier releases. */
+export function hasDuration(options: ExpiryOptions | null): boolean {
+  return options?.duration !== undefined && options.duration !== null;
+}
 
 /** Returns `options` without `owner`, which has no effect without `duration`. Earlier releases accepted it with a warning. */
 export function withoutOwner<Options extends ExpiryOptions>(

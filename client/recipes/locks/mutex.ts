@@ -19,7 +19,7 @@ import {
   checkOwner,
   durationOf,
   type ExpiryOptions,
-  isDuration,
+  hasDuration,
   withoutOwner,
 } from './expiry-options.js';
 import type { Grant } from './grant.js';
@@ -76,7 +76,7 @@ export class Mutex {
 
   /** @internal */
   constructor(deps: LockDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
-    checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS, isDuration);
+    checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
     const { keepFor = 0, queue = false } = options;
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
@@ -98,14 +98,13 @@ export class Mutex {
    * ends, or with DEADLINE_EXCEEDED or CANCELED. For a lock that expires, see {@link ExpiryOptions}.
    */
   async acquire(options: AcquireOptions & ExpiryOptions = {}): Promise<Grant> {
-    if (options?.duration !== undefined) return this.#acquireExpiring(acquireGrant, options);
+    if (hasDuration(options)) return this.#acquireExpiring(acquireGrant, options);
     return this.#acquireWith(acquireGrant, options);
   }
 
   /** Resolves with null instead of waiting if the lock is held or has waiters. Otherwise like {@link Mutex.acquire}. */
   async tryAcquire(options: AcquireOptions & ExpiryOptions = {}): Promise<Grant | null> {
-    if (options?.duration === undefined)
-      return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
+    if (!hasDuration(options)) return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
     try {
       return await this.#acquireExpiring(tryGrant, options);
     } catch (error) {

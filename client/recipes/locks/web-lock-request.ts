@@ -2,7 +2,6 @@
 import { invalid } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { ACQUIRE_OPTIONS } from './acquire.js';
-import { isDuration } from './expiry-options.js';
 import type { Grant } from './grant.js';
 import type { RunOptions } from './run-under.js';
 
@@ -77,7 +76,7 @@ export function parseLockRequest(policy: OptionPolicy, args: readonly unknown[])
   if (refusal !== undefined) throw new DOMException(refusal, 'NotSupportedError');
   signal?.throwIfAborted();
   // The standard accepts both mistakes, so they are errors only with `strictOptions`.
-  checkOptions(policy, 'locks.request', given, REQUEST_OPTIONS, isDuration);
+  checkOptions(policy, 'locks.request', given, REQUEST_OPTIONS);
   if (name !== args[0]) warnOrThrow(policy, 'lock name', invalid('the name of a lock must be a string', args[0]));
   return request;
 }

@@ -305,12 +305,7 @@ describe('the options', () => {
     ['outageGrace', () => client.mutex('a').tryAcquire({ ...duration, outageGrace: 5_000 })],
     ['releaseOnDisconnect', () => client.mutex('a').run(body, { ...duration, releaseOnDisconnect: true })],
     ['keepFor', () => client.mutex('a', { keepFor: 100 }).acquire(duration)],
-    ['client.mutex', () => client.mutex('a', duration)],
-    ['locks.request', () => client.locks.request('a', duration, body)],
-    ['rwLock', () => client.rwLock('a').write(duration)],
-    ['semaphore', () => client.semaphore('a', { permits: 1 }).acquire(duration)],
     ['campaign', () => client.election('a').campaign(duration)],
-    ['election', () => client.election('a').lead(body, duration)],
     ['once', () => client.once('a', body, duration)],
     ['604800000', () => client.mutex('a').acquire({ duration: Infinity })],
     ['604800000', () => extendLock(client, 'a', { owner, duration: 0 })],
@@ -320,6 +315,24 @@ describe('the options', () => {
   ])('are rejected with a message about %s', async (text, call) => {
     await expect((async () => call())()).rejects.toEqual(withCode('INVALID_ARGUMENT', text));
     expect(leaderOf(cluster).node.machine.grants.size).toBe(0);
+  });
+
+  const noDuration = { duration: null } as object;
+  const outlast = ({ signal }: { readonly signal: AbortSignal }) => sleep(2_000).then(() => !signal.aborted);
+
+  it.each<[string, (caller: Client) => Promise<unknown>]>([
+    ['client.mutex', async (caller) => caller.mutex('a', duration).run(outlast)],
+    ['locks.request', (caller) => caller.locks.request('a', duration, outlast)],
+    ['rwLock', (caller) => caller.rwLock('a').write(duration).then(outlast)],
+    ['semaphore', (caller) => caller.semaphore('a', { permits: 1 }).run(outlast, duration)],
+    ['lead', (caller) => caller.election('a').lead(outlast, duration)],
+    ['run, if it is null', (caller) => caller.mutex('a').run(outlast, noDuration)],
+    ['tryRun, if it is null', async (caller) => (await caller.mutex('a').tryRun(outlast, noDuration)).result],
+  ])('warn of a duration that 0.9.0 has ignored too, and strictOptions rejects it: %s', async (_, call) => {
+    const strict = await cluster.connect('strict', { strictOptions: true });
+    expect(await resultOf(call(strict))).toEqual(withCode('INVALID_ARGUMENT', '"duration"'));
+    expect(await resultOf(call(client))).toBe(true);
+    expect(logger.warn.mock.calls).toEqual([[expect.stringContaining('ignores "duration"')]]);
   });
 
   it('have a limit on the length of the owner', async () => {
