@@ -34,6 +34,8 @@ export interface Run {
 }
 
 interface KeptRun extends Run {
+  /** The end of the first of the merged runs. */
+  readonly firstEndedAt: number;
   /** The duration of the longest run, unless that run has started a new series. */
   readonly lastedMs: number;
   /** Whether a run has lasted for `SERIES_GAP_MS`, so that the failures before it no longer count. */
@@ -100,11 +102,13 @@ export function judge(
 function merge(same: KeptRun | undefined, run: Run): KeptRun {
   const ms = run.endedAt - run.startedAt;
   const isLong = ms >= SERIES_GAP_MS;
-  if (same === undefined || run.end === 'open' || isLong) return { ...run, isLong, lastedMs: isLong ? 0 : ms };
+  if (same === undefined || run.end === 'open' || isLong)
+    return { ...run, firstEndedAt: run.endedAt, isLong, lastedMs: isLong ? 0 : ms };
   return {
     // Only errors repeat under one token, so any other run is a repeated report.
     ...(run.end === 'error' ? run : same),
     startedAt: same.startedAt,
+    firstEndedAt: same.firstEndedAt,
     failures: Math.max(same.failures ?? 1, run.failures ?? 1),
     lastedMs: Math.max(same.lastedMs, ms),
     isLong: same.isLong,
@@ -141,11 +145,11 @@ function afterStart(series: Series, run: Run): Series {
 }
 
 function afterFailure(series: Series | undefined, run: KeptRun): Series {
-  const { token, end, endedAt, failures = 1, delayMs = 0, lastedMs } = run;
+  const { token, end, firstEndedAt, endedAt, failures = 1, delayMs = 0, lastedMs } = run;
   const counted = series !== undefined && series.newest.token === token ? series.underToken : 0;
   return {
     count: (series?.count ?? 0) + Math.max(0, failures - counted),
-    startedAt: series?.startedAt ?? endedAt,
+    startedAt: series?.startedAt ?? firstEndedAt,
     newest: run,
     underToken: Math.max(failures, counted),
     longestMs: Math.max(series?.longestMs ?? 0, lastedMs),

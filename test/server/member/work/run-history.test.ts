@@ -98,6 +98,16 @@ describe('the history of runs', () => {
     }
   });
 
+  it('starts a series at the first of the errors under one token, as those of a partition are', () => {
+    const seriesOf = (script: string) => {
+      const { runs, moment } = play(script);
+      const retries = runs.map((run) => ({ ...run, token: 1, failures: run.token }));
+      return judge(retries.reduce(withRun, NO_RUNS), moment).series;
+    };
+    expect(seriesOf('error 1, error 1, idle 60, error 1')).toMatchObject({ count: 3, startedAt: 2_000 });
+    expect(seriesOf('error 1, error 600, error 1')?.startedAt).toBe(602_000);
+  });
+
   it.each([
     ['invalid 0, invalid 0, invalid 0, idle 19', false],
     ['invalid 0, idle 10, invalid 0, idle 10', true],
