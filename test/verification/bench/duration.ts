@@ -12,7 +12,7 @@ const WARM_UP_ROUNDS = 10;
 export async function runDuration(rounds: number, nodeArgs: readonly string[]): Promise<string> {
   const cluster = await Cluster.start({ program: 'quorate', nodeArgs });
   const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-  const client = createClient(endpoints, { timeout: 60_000 });
+  const client = createClient({ endpoints, timeout: 60_000 });
   try {
     for (let round = 0; round < WARM_UP_ROUNDS; round += 1) await lateMs(client, 1_000);
     const rows = [['late, ms', 'min', 'median', 'max', 'target']];
