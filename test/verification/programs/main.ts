@@ -65,10 +65,15 @@ async function contractFamily(): Promise<Family<Plan>> {
 async function findingsFamily(): Promise<Family<FindingsPlan>> {
   if (flags.baseline !== undefined) throw new Error('--findings has no --baseline: use --checkout');
   const product = await loadCheckedProduct(checkout);
-  const adapt = (plan: FindingsPlan): FindingsPlan => ({
-    ...plan,
-    services: plan.services.filter(({ recipe }) => recipe !== 'workSet' || product.workSet !== undefined),
-  });
+  // Release 0.9.0 has no work sets, and rejects `outageGrace` beside `releaseOnDisconnect`.
+  const forOldRelease = (services: FindingsPlan['services']): FindingsPlan['services'] =>
+    services.flatMap(({ options: { outageGrace, ...options }, ...service }) => {
+      if (service.recipe === 'workSet') return [];
+      const hasGrace = outageGrace !== undefined && options.releaseOnDisconnect !== true;
+      return { ...service, options: hasGrace ? { ...options, outageGrace } : options };
+    });
+  const adapt = (plan: FindingsPlan): FindingsPlan =>
+    product.workSet === undefined ? { ...plan, services: forOldRelease(plan.services) } : plan;
   return { draw: drawFindingsPlan, adapt, run: (plan) => runFindingsPlan(product, plan), shrink: shrinkFindingsPlan };
 }
 

@@ -7,6 +7,8 @@ import type { App, Run, ServiceRun, World } from './world.js';
 const STEP_MS = 4_000;
 const CLOSE_MS = 3_000;
 const FOREVER_MS = 86_400_000;
+/** A test cluster has at most 1,000 client names, so a long crash loop slows down, as in Kubernetes. */
+const CRASH_LOOP = { starts: 500, downMs: 30_000 } as const;
 
 export function startApp(world: World, slot: number): void {
   const name = `p${slot}.${world.cluster.instances.size}`;
@@ -89,11 +91,13 @@ async function fail(world: World, service: ServiceRun, run: Run, handle: Handle,
       failRunsOf(world, service, app);
       cluster.pause(app.name);
       return world.schedule(now + ttlOf(service) + failure.downMs, () => cluster.resume(app.name));
-    case 'kill':
+    case 'kill': {
+      const { downMs } = cluster.instances.size < CRASH_LOOP.starts ? failure : CRASH_LOOP;
       failRunsOf(world, service, app);
       cluster.kill(app.name);
-      world.schedule(now + failure.downMs, () => world.slots[app.slot] === app.name && startApp(world, app.slot));
+      world.schedule(now + downMs, () => world.slots[app.slot] === app.name && startApp(world, app.slot));
       return app.process.sleep(FOREVER_MS);
+    }
   }
 }
 

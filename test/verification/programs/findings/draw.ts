@@ -121,8 +121,6 @@ function servicesOf(random: Random, recipes: readonly string[]): readonly Servic
     const options: Record<string, unknown> = {};
     for (const [name, values] of Object.entries(recipeOf({ recipe }).options))
       if (chance(random, 0.4)) options[name] = pick(random, values);
-    // The SDK rejects this combination.
-    if (options.releaseOnDisconnect === true) delete options.outageGrace;
     return { name: `s${index}`, recipe, options };
   });
 }
