@@ -173,8 +173,8 @@ groups:
         expr: quorate_restart_files_damaged == 1
         labels: { severity: critical }
         annotations:
-          summary: Member {{ $labels.instance }} serves, but a file that it needs for a restart is missing or short.
-          description: "Do not stop it. Save a backup now with `quoratectl snapshot save`, and then replace the member. `quoratectl doctor` names the file."
+          summary: Member {{ $labels.instance }} serves, but a file that it needs for a restart is missing, short or inaccessible.
+          description: "Do not stop it. Save a backup now with `quoratectl snapshot save`, and undo the change or replace the member. `quoratectl doctor` names the file."
       # Only the leader reports stuck work. The maximum over the members keeps an alert firing when the leader changes.
       - alert: QuorateScheduleFailing
         expr: max by (namespace, job) (quorate_work_stuck{problem="schedule-failing"}) > 0

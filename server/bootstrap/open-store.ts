@@ -73,7 +73,7 @@ function memoryDisk(clock: Clock): OpenedDisk {
 }
 
 async function openDisk(config: ServerConfig, context: StartContext): Promise<OpenedDisk> {
-  const { logger, clock, diskCalls: calls, configuredDataDir } = context;
+  const { logger, clock, diskCalls: calls, dataPath } = context;
   const directory = await calls.watch(openDataDirectory(config.dataDir));
   await warnOfNearbyData(directory.path, logger);
   const made = await readIdentity(directory.identityFile);
@@ -90,8 +90,12 @@ async function openDisk(config: ServerConfig, context: StartContext): Promise<Op
     for (const name of (await ifExists(readdir(location))) ?? [])
       await rm(join(location, name), { recursive: true, force: true });
   };
-  const opened = createEngine(engine, location, { calls });
-  const paths = { configured: configuredDataDir, resolved: await resolveLinks(directory.path), engine: location };
+  const onWalRepaired = (damage: string): void =>
+    logger.error(
+      `${damage}. Its writes are saved in a table. Exclude the data directory from logrotate and cleanup jobs`,
+    );
+  const opened = createEngine(engine, location, { calls, onWalRepaired });
+  const paths = { ...dataPath, resolved: await resolveLinks(directory.path), engine: location };
   const restartCheck = new RestartCheck({ engine: opened, identityFile, paths, clock, logger });
   return { engine: opened, identityFile, discardData, restartCheck };
 }

@@ -1,4 +1,5 @@
 import type { ReadScale } from '../membership/stateful-set.js';
+import type { DataPaths } from '../storage/restart-check.js';
 import type { ProcessParts } from '../wiring/parts.js';
 import type { StartupPeerPort } from './cluster-info.js';
 import type { ResolveSrv } from './dns-discovery.js';
@@ -8,8 +9,8 @@ import type { DiskSpace } from './wait-for-disk.js';
 /** The objects that every step of the startup sequence receives. */
 export interface StartContext extends ProcessParts, WaitOptions {
   readonly peerPort: StartupPeerPort;
-  /** The absolute path of `--data-dir`, with its symbolic links. The member's `config` has the resolved path. */
-  readonly configuredDataDir: string;
+  /** `--data-dir` as it was given. The member's `config` has the resolved path. */
+  readonly dataPath: Pick<DataPaths, 'configured' | 'isRelative'>;
   readonly diskSpace: DiskSpace;
   readonly readScale: ReadScale;
   readonly resolveSrv: ResolveSrv;

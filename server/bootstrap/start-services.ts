@@ -113,7 +113,7 @@ export async function buildServices(
   peers.follow(node, member.admin);
 
   const restartProblem = () => restartCheck?.problem;
-  const ofDisk = { store, engine, restartProblem };
+  const ofDisk = { store, engine, restartProblem, restartWarnings: () => restartCheck?.warnings ?? [] };
   const parts: NodeParts = { config, clusterId, ...ofDisk, guard, transport, transportTap, random, node, member };
   const maintenance = await maintenanceOf(context, parts, spaceAt);
   const { space, times, tasksEnded } = maintenance;

@@ -1,5 +1,5 @@
 /** The startup sequence of a member, from top to bottom. Each step has its own file in this folder. */
-import { resolve } from 'node:path';
+import { isAbsolute, resolve } from 'node:path';
 import { resolveSrv } from 'node:dns/promises';
 import { OTHER_HISTORY } from '#common/member-findings.js';
 import { ownVersion } from '#common/platform/package-root.js';
@@ -54,7 +54,8 @@ export interface ServerDependencies {
 
 export async function startMember(given: ServerConfig, dependencies: ServerDependencies): Promise<RunningServer> {
   const config = await withResolvedDataDir(given);
-  const context = await createContext(config, dependencies, resolve(given.dataDir));
+  const dataPath = { configured: resolve(given.dataDir), isRelative: !isAbsolute(given.dataDir) };
+  const context = await createContext(config, dependencies, dataPath);
   const { certificates, probes, page, logger } = context;
   try {
     // Loading the data and waiting for peers can outlast a liveness probe's timeout, so the probe port opens first.
@@ -100,7 +101,7 @@ async function reportConflict({ message }: FatalError, config: ServerConfig, con
 async function createContext(
   config: ServerConfig,
   dependencies: ServerDependencies,
-  configuredDataDir: string,
+  dataPath: StartContext['dataPath'],
 ): Promise<StartContext> {
   const { logger = silentLogger, clock = systemClock, signal } = dependencies;
   const { name, dataDir } = config;
@@ -136,7 +137,7 @@ async function createContext(
     stats,
     page,
     tokens,
-    configuredDataDir,
+    dataPath,
     diskCalls,
     diskSpace: new DiskSpace(dataDir, { logger, signal }),
     readScale: dependencies.readScale ?? scaleReader(name, apiAccess(process.env)),

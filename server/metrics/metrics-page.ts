@@ -99,7 +99,7 @@ export class MetricsPage {
     addWorkMetrics(metrics, sources);
     metrics.gauge(
       'quorate_restart_files_damaged',
-      '1 if a file that this member needs for a restart is missing or short.',
+      '1 if a file that this member needs for a restart is missing, short or inaccessible.',
       () => Number(member.restartProblem?.() !== undefined),
     );
   }

@@ -49,6 +49,12 @@ export function isMissing(error: unknown): boolean {
   return systemErrorCode(error) === 'ENOENT';
 }
 
+/** Whether the permissions or a read-only file system deny the access to a file. */
+export function isDenied(error: unknown): error is Error {
+  const code = systemErrorCode(error);
+  return code === 'EACCES' || code === 'EPERM' || code === 'EROFS';
+}
+
 export function isDiskFull(error: unknown): boolean {
   const code = systemErrorCode(error);
   return code === 'ENOSPC' || code === 'EDQUOT';

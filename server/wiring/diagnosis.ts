@@ -14,7 +14,7 @@ import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 /** `isEnablingAuth` is true while the member rejects clients until it has set the initial root password. */
 export function createDiagnosis(
   { certificates, heap, stats, page, diskCalls, clock, logger }: ProcessParts,
-  { config, clusterId, store, engine, guard, restartProblem, transport, transportTap, node, member }: NodeParts,
+  { config, clusterId, store, engine, guard, transport, transportTap, node, member, ...disk }: NodeParts,
   { space, times }: Maintenance,
   isEnablingAuth: () => boolean,
   failedChecks: NodeDiagnosisDeps['failedChecks'],
@@ -46,7 +46,7 @@ export function createDiagnosis(
     hotPrefixes: () => member.hotPrefixes,
     problemOf: (peer) => transport.problemOf(peer),
     failedChecks,
-    restartProblem,
+    restartProblem: disk.restartProblem,
     advisories: () => [
       ...certificates.advisories(),
       ...openPeerPortAdvisories(config, node.machine.auth.isEnabled),
@@ -64,6 +64,7 @@ export function createDiagnosis(
         ...revisionWarnings(config, node.machine.revision),
         ...space.warnings(),
         ...guard.warnings(),
+        ...disk.restartWarnings(),
       ];
     },
   });

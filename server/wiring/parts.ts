@@ -38,6 +38,7 @@ export interface NodeParts {
   readonly guard: { warnings(): readonly string[]; advisories(): readonly Advisory[] };
   /** See `RestartCheck.problem`. */
   readonly restartProblem: () => string | undefined;
+  readonly restartWarnings: () => readonly string[];
   readonly transport: GrpcPeerTransport;
   readonly transportTap: TransportTap;
   readonly random: Random;

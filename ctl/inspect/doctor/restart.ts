@@ -13,7 +13,7 @@ export function restartFindings({ members }: ClusterView): readonly Finding[] {
       what: `${name} could not restart: ${report.restartProblem}`,
       effect: 'the member keeps serving, but its memory may be the last copy of the data',
       advice:
-        'do not stop it. Save a backup now with `quoratectl snapshot save FILE`, and then replace the member. Find the program that changes its data directory',
+        'do not stop it. Save a backup now with `quoratectl snapshot save FILE`, and undo the change or replace the member. Find the program that changes its data directory',
     };
   });
 }

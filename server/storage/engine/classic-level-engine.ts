@@ -3,7 +3,7 @@
  * arm64, and is the default where RocksDB cannot load. GuardedEngine validates arguments and call order.
  */
 import { mkdir } from 'node:fs/promises';
-import type { ClassicLevel } from 'classic-level';
+import type { ClassicLevel, OpenOptions } from 'classic-level';
 import type { EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
 import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange } from './engine.js';
@@ -24,11 +24,13 @@ interface Database extends ClassicLevel<Buffer, Buffer> {
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
 /** With LevelDB's default of 2 MiB, a large state would need thousands of table files. */
 const TABLE_FILE_BYTES = 16 * 1024 * 1024;
+/** No table contains this key, so its compaction only flushes the memtable. */
+const UNUSED_KEY = Buffer.from([0xff, 0xff]);
 
 export class ClassicLevelEngine extends GuardedEngine {
   /** `location` is the database directory. `open` creates it with mode 0700 if it is missing. */
   constructor(location: string, options?: EngineOptions) {
-    super(new ClassicLevelBinding(location), options);
+    super(new ClassicLevelBinding(location, options), options);
   }
 }
 
@@ -37,18 +39,14 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
 
   async open(): Promise<void> {
     await mkdir(this.location, { recursive: true, mode: 0o700 });
-    const { ClassicLevel: Level } = await import('classic-level');
-    const create = (): Database =>
-      new Level(this.location, { keyEncoding: 'buffer', valueEncoding: 'buffer' }) as Database;
-    await this.files.check(() => translated(create().open({ createIfMissing: false, errorIfExists: true })));
-    const database = create();
+    await this.files.check();
     const options = { ...OPEN_OPTIONS, writeBufferSize: WRITE_BUFFER_BYTES, maxFileSize: TABLE_FILE_BYTES };
-    await translated(database.open(options));
-    this.opened = database;
-    this.files.onOpened();
+    this.opened = await this.#open(options);
+    await this.files.onOpened();
   }
 
   async close(): Promise<void> {
+    await this.files.idle();
     await translated(this.database.close());
     this.files.close();
   }
@@ -58,7 +56,7 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
     const operations = this.files.operationsOf(batches, repeated);
     const isSmall = isOneSlice(operations, bytesOfOp);
     const written = isSmall ? this.database._batch(operations, { sync }) : this.#writeLarge(operations, sync);
-    await this.files.write(translated(written), operations.length, sync);
+    await this.files.write(translated(written), operations, sync);
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
@@ -78,6 +76,21 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
   async compactRange({ gte, lt }: KeyRange): Promise<void> {
     this.files.assertInPlace();
     return translated(this.database.compactRange(gte, lt));
+  }
+
+  protected async tryLock(): Promise<void> {
+    await this.#open({ createIfMissing: false, errorIfExists: true });
+  }
+
+  protected flush(): Promise<void> {
+    return translated(this.database.compactRange(UNUSED_KEY, UNUSED_KEY));
+  }
+
+  async #open(options: OpenOptions): Promise<Database> {
+    const { ClassicLevel: Level } = await import('classic-level');
+    const database = new Level(this.location, { keyEncoding: 'buffer', valueEncoding: 'buffer' }) as Database;
+    await translated(database.open(options));
+    return database;
   }
 
   async #writeLarge(operations: readonly EngineOp[], sync: boolean): Promise<void> {

@@ -8,7 +8,15 @@ import type { Engine, EngineIterator, EngineOp, KeyRange } from './engine.js';
 export interface EngineBinding
   extends Pick<
     Engine,
-    'name' | 'open' | 'compactRange' | 'allocatedBytes' | 'checkFiles' | 'findDamage' | 'repairFiles'
+    | 'name'
+    | 'open'
+    | 'refuseLocked'
+    | 'compactRange'
+    | 'allocatedBytes'
+    | 'checkFiles'
+    | 'findDamage'
+    | 'repairFiles'
+    | 'hasLostLock'
   > {
   /** The directory of the database files, if there is one. */
   readonly location?: string;
@@ -19,6 +27,8 @@ export interface EngineBinding
    * `repeated` batches were already written without fsync (see write-queue.ts).
    */
   write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void>;
+  /** Returns whether the WAL is damaged, and the next write will repair it. */
+  prepareWalRepair?(): Promise<boolean>;
   /** Returns the values in the order of `keys`. Sees every write that has resolved. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
   /** Returns an iterator over a snapshot of the database that is taken synchronously. */

@@ -43,6 +43,8 @@ export interface Engine {
    * opened only once, and cannot be reopened after `close`.
    */
   open(): Promise<void>;
+  /** Rejects with LOCKED if the database is open elsewhere, without opening it. An engine without files lacks this method. */
+  refuseLocked?(): Promise<void>;
   /** Waits for the calls in flight, then closes the database. Later calls reject with CLOSED. */
   close(): Promise<void>;
   /**
@@ -69,18 +71,22 @@ export interface Engine {
   /** Scrubs the open database: verifies the checksums of its table files, and rejects with CORRUPTION on a mismatch. */
   checkFiles(pause: Pause): Promise<void>;
   /**
-   * Describes a file that the next `open` needs, and that is missing or short. Rejects with CORRUPTION if the directory or
-   * the WAL is gone. An engine without files lacks this method and the next.
+   * Describes a file that the next `open` needs, and that is missing, short or inaccessible. Rejects with CORRUPTION if the
+   * files are no longer this engine's. An engine without files lacks this method and the following ones.
    */
   findDamage?(): Promise<Damage | undefined>;
   /** Rewrites a missing or empty file whose content is certain, and returns its path. */
   repairFiles?(): Promise<string | undefined>;
+  /** Flushes the writes of a damaged WAL to a table, if that is safe. A write that finds such damage does so itself. */
+  repairWal?(): Promise<void>;
+  /** Whether the lock file was deleted or replaced, so that another process could open the database. */
+  hasLostLock?(): boolean;
 }
 
-/** A file that the next `open` needs, and that is missing or short. */
+/** A file that the next `open` needs, and that is missing, short or inaccessible. */
 export interface Damage {
   readonly description: string;
-  /** False if only a WAL is damaged, which an open engine never reads. */
+  /** False if only write access is lost, or only a WAL is damaged, which an open engine never reads. */
   readonly affectsReads: boolean;
 }
 

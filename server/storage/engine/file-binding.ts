@@ -1,6 +1,7 @@
-import { directoryBytes } from '../files.js';
+import { directoryBytes, isDenied } from '../files.js';
 import { type Damage, EngineError, type Pause } from './engine.js';
 import { EngineFiles } from './files/engine-files.js';
+import type { EngineOptions } from './guarded-engine.js';
 
 /** The options with which both RocksDB and LevelDB open their database. */
 export const OPEN_OPTIONS = {
@@ -13,19 +14,40 @@ export const OPEN_OPTIONS = {
 } as const;
 
 /** The part of an EngineBinding that RocksDB and LevelDB share. */
-export class FileBinding<Database> {
+export abstract class FileBinding<Database> {
   readonly location: string;
   protected readonly files: EngineFiles;
   protected opened: Database | undefined;
+  #lastBytes = 0;
 
   /** `loadedValue` decodes a value as the engine stores it. */
-  constructor(location: string, loadedValue?: (stored: Buffer) => Buffer) {
+  constructor(location: string, options?: EngineOptions, loadedValue = (stored: Buffer): Buffer => stored) {
     this.location = location;
-    this.files = new EngineFiles(location, loadedValue);
+    this.files = new EngineFiles(location, {
+      tryLock: () => this.tryLock(),
+      flush: (key) => this.flush(key),
+      loadedValue,
+      onWalRepaired: options?.onWalRepaired,
+    });
   }
 
-  allocatedBytes(): Promise<number> {
-    return directoryBytes(this.location);
+  /** See `EngineFilesDeps`. */
+  protected abstract tryLock(): Promise<void>;
+  /** See `Flush`. */
+  protected abstract flush(key: Buffer): Promise<void>;
+
+  refuseLocked(): Promise<void> {
+    return this.files.refuseLocked();
+  }
+
+  /** Without access to the files it returns the last size, so that the member still reports its status. */
+  async allocatedBytes(): Promise<number> {
+    try {
+      this.#lastBytes = await directoryBytes(this.location);
+    } catch (error: unknown) {
+      if (!isDenied(error)) throw error;
+    }
+    return this.#lastBytes;
   }
 
   checkFiles(pause: Pause): Promise<void> {
@@ -38,6 +60,14 @@ export class FileBinding<Database> {
 
   repairFiles(): Promise<string | undefined> {
     return this.files.repair();
+  }
+
+  prepareWalRepair(): Promise<boolean> {
+    return this.files.prepareWalRepair();
+  }
+
+  hasLostLock(): boolean {
+    return this.files.hasLostLock();
   }
 
   protected get database(): Database {

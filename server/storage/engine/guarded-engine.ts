@@ -8,6 +8,7 @@ import { EngineError, engineLimits } from './engine.js';
 import type { Damage, Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
 import type { DiskCalls } from '../disk-calls.js';
 import { syncFolder } from '../files.js';
+import { repeatedOp } from './files/wal-sequence.js';
 import { asEngineError, WriteQueue } from './write-queue.js';
 
 type Status = 'new' | 'opening' | 'open' | 'closed';
@@ -20,6 +21,8 @@ export interface EngineOptions {
    * The data must not be relied on before that.
    */
   readonly isBulkLoad?: boolean;
+  /** Called with a description of the damage after the engine has repaired its WAL. */
+  readonly onWalRepaired?: (description: string) => void;
 }
 
 export class GuardedEngine implements Engine {
@@ -66,6 +69,10 @@ export class GuardedEngine implements Engine {
     }
     // Keep the status if `close` was called while the binding was opening.
     if (this.#status === 'opening') this.#status = 'open';
+  }
+
+  async refuseLocked(): Promise<void> {
+    await this.#binding.refuseLocked?.();
   }
 
   close(): Promise<void> {
@@ -128,6 +135,17 @@ export class GuardedEngine implements Engine {
   async repairFiles(): Promise<string | undefined> {
     this.#assertOpen('repairFiles');
     return this.#track(Promise.resolve(this.#binding.repairFiles?.()));
+  }
+
+  async repairWal(): Promise<void> {
+    this.#assertOpen('repairWal');
+    const isDue = await this.#track(Promise.resolve(this.#binding.prepareWalRepair?.()));
+    // The repair is part of a write, so that the queue holds back all others. This write changes no key.
+    if (isDue === true) await this.write([repeatedOp(0)], { sync: true });
+  }
+
+  hasLostLock(): boolean {
+    return this.#binding.hasLostLock?.() ?? false;
   }
 
   async #close(): Promise<void> {

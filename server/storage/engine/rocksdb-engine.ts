@@ -4,7 +4,7 @@
  * arguments and call order.
  */
 import { mkdir } from 'node:fs/promises';
-import type { Database, Iterator as RocksdbIterator } from 'rocksdb';
+import type { Database, Iterator as RocksdbIterator, OpenOptions } from 'rocksdb';
 import type { EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
 import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange, Pair } from './engine.js';
@@ -21,7 +21,7 @@ const BULK_BUFFER_BYTES = 16 * 1024 * 1024;
 export class RocksdbEngine extends GuardedEngine {
   /** `location` is the database directory. `open` creates it with mode 0700 if it is missing. */
   constructor(location: string, options?: EngineOptions) {
-    super(new RocksdbBinding(location, options?.isBulkLoad ? BULK_BUFFER_BYTES : WRITE_BUFFER_BYTES), options);
+    super(new RocksdbBinding(location, options), options);
   }
 }
 
@@ -30,28 +30,25 @@ class RocksdbBinding extends FileBinding<Database> implements EngineBinding {
   readonly #bufferBytes: number;
   #hasFoundDiskFull = false;
 
-  constructor(location: string, bufferBytes: number) {
-    super(location, loadedValue);
-    this.#bufferBytes = bufferBytes;
+  constructor(location: string, options?: EngineOptions) {
+    super(location, options, loadedValue);
+    this.#bufferBytes = options?.isBulkLoad ? BULK_BUFFER_BYTES : WRITE_BUFFER_BYTES;
   }
 
   async open(): Promise<void> {
     await mkdir(this.location, { recursive: true, mode: 0o700 });
-    const { default: rocksdb } = await import('rocksdb');
-    await this.files.check(() =>
-      call<void>((done) => rocksdb(this.location).open({ createIfMissing: false, errorIfExists: true }, done)),
-    );
-    const database = rocksdb(this.location);
-    await call<void>((done) => database.open({ ...OPEN_OPTIONS, writeBufferSize: this.#bufferBytes }, done));
-    this.opened = database;
-    this.files.onOpened();
+    await this.files.check();
+    this.opened = await this.#open({ ...OPEN_OPTIONS, writeBufferSize: this.#bufferBytes });
+    await this.files.onOpened();
   }
 
   async close(): Promise<void> {
+    await this.files.idle();
     // After a disk-full error, RocksDB's close waits for free space, which would keep the process from exiting.
-    // It also deletes the files that it does not know, which in another directory are the data of that directory.
-    if (!this.#hasFoundDiskFull && !this.files.isReplaced) await call<void>((done) => this.database.close(done));
-    this.files.close();
+    // It also deletes the files that it does not know, which in a foreign store are the data of that store.
+    const mayClose = !this.#hasFoundDiskFull && !this.files.isForeign;
+    if (mayClose) await call<void>((done) => this.database.close(done));
+    this.files.close(mayClose);
   }
 
   async write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void> {
@@ -62,7 +59,7 @@ class RocksdbBinding extends FileBinding<Database> implements EngineBinding {
     const filling = fillBatch(batch, operations, storedValue);
     if (filling !== undefined) await filling;
     const written = call<void>((done) => batch.write({ sync }, done));
-    await this.files.write(written, operations.length, sync).catch((error: unknown) => {
+    await this.files.write(written, operations, sync).catch((error: unknown) => {
       this.#hasFoundDiskFull = error instanceof EngineError && error.code === 'NO_SPACE';
       throw error;
     });
@@ -85,6 +82,22 @@ class RocksdbBinding extends FileBinding<Database> implements EngineBinding {
   async compactRange({ gte, lt }: KeyRange): Promise<void> {
     this.files.assertInPlace();
     await call<void>((done) => this.database.compactRange(gte, lt, done));
+  }
+
+  protected async tryLock(): Promise<void> {
+    await this.#open({ createIfMissing: false, errorIfExists: true });
+  }
+
+  /** RocksDB flushes the memtable only if the compacted range contains one of its keys. */
+  protected flush(key: Buffer): Promise<void> {
+    return call<void>((done) => this.database.compactRange(key, key, done));
+  }
+
+  async #open(options: OpenOptions): Promise<Database> {
+    const { default: rocksdb } = await import('rocksdb');
+    const database = rocksdb(this.location);
+    await call<void>((done) => database.open(options, done));
+    return database;
   }
 }
 

@@ -27,15 +27,18 @@ const ENDS: readonly [file: RegExp, deleted: End, emptied: End][] = [
   [/\/CURRENT$/, 'rewritten', 'rewritten'],
   [/\/MANIFEST-\d+$/, 'reported', 'reported'],
   [/\/\d+\.(ldb|sst)$/, 'reported', 'reported'],
-  [/\/\d+\.log$/, 'exits', 'reported'],
+  [/\/\d+\.log$/, 'flushed', 'flushed'],
   // All other files at once.
   [/^(?!identity\.json$|.*\/(CURRENT|MANIFEST-\d+|\d+\.(ldb|sst|log))$)/, 'harmless', 'harmless'],
 ];
-type End = 'rewritten' | 'reported' | 'exits' | 'harmless';
+type End = 'rewritten' | 'flushed' | 'reported' | 'harmless';
 const CASES = ENDS.flatMap(([file, deleted, emptied]) => [
   { file, how: 'deleted', end: deleted, damage: (path: string) => fs.rmSync(path) },
   { file, how: 'emptied', end: emptied, damage: (path: string) => fs.truncateSync(path) },
 ]);
+
+/** Permissions do not apply to root, unless it gives up these capabilities. */
+const WITHOUT_PRIVILEGES = process.getuid?.() === 0 ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] : [];
 
 const filesIn = (directory: string): string[] =>
   fs
@@ -56,14 +59,15 @@ describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb()
       return directory;
     };
 
-    async function start(directory: string) {
+    async function start(directory: string, launcher: readonly string[] = []) {
       const endpoint = `127.0.0.1:${await freePort()}`;
       const ports = [
         `--listen-client-urls=http://${endpoint}`,
         `--listen-peer-urls=http://127.0.0.1:${await freePort()}`,
       ];
-      const args = [quorateMain, `--data-dir=${directory}`, `--storage-engine=${engine}`, ...ports];
-      const member = await startProcess({ command: process.execPath, args, logFile: join(root, `${endpoint}.txt`) });
+      const flags = [`--data-dir=${directory}`, `--storage-engine=${engine}`, ...ports];
+      const [command = '', ...args] = [...launcher, process.execPath, quorateMain, ...flags];
+      const member = await startProcess({ command, args, logFile: join(root, `${endpoint}.txt`) });
       processes.push(member);
       await untilServing(member, endpoint);
       const client = await connect(endpoint, { timeout: 30_000, logger: silentLogger });
@@ -98,16 +102,12 @@ describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb()
       const files = filesIn(directory).filter((name) => file.test(name));
       expect(files).not.toEqual([]);
       for (const name of files) damage(join(directory, name));
-      const later = client.kv.put('3 after the damage', 'v', { timeout: end === 'exits' ? 3_000 : 30_000 });
-      if (end === 'exits') {
-        await expect(later).rejects.toThrow();
-        expect(await member.exited).toMatchObject({ code: 4 });
-        return stop();
-      }
-      await later;
+      await client.kv.put('3 after the damage', 'v');
       const all = ['1 in a table', '2 in the WAL', '3 after the damage'];
       if (end !== 'reported') {
         if (end === 'rewritten') await expect.poll(() => member.logTail()).toContain('is rewritten');
+        if (end === 'flushed')
+          await expect.poll(() => member.logTail()).toMatch(/"level":"error".*write-ahead log .* was /);
         expect(await metrics()).toContain('\nquorate_restart_files_damaged 0\n');
         await stop();
         return expect(await keysAfterStart(directory)).toEqual(all);
@@ -124,11 +124,12 @@ describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb()
       expect(await keysAfterStart(restored)).toEqual(all);
     });
 
-    it.concurrent('reads old revisions although its WAL was emptied', async ({ expect }) => {
+    it.concurrent('reads old revisions although its WAL was emptied and may not be flushed', async ({ expect }) => {
       const directory = copyOfTemplate();
       const { client, stop, metrics } = await start(directory);
       const { revision } = await client.kv.put('key', 'old');
       await client.kv.put('key', 'new');
+      fs.rmSync(join(directory, engine, 'LOCK'));
       for (const name of filesIn(directory)) if (name.endsWith('.log')) fs.truncateSync(join(directory, name));
       await expect.poll(metrics).toContain('\nquorate_restart_files_damaged 1\n');
       expect((await client.kv.get('key', { revision }))?.text()).toBe('old');
@@ -144,6 +145,38 @@ describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb()
       fs.unlinkSync(link);
       await expect.poll(metrics).toContain('\nquorate_restart_files_damaged 1\n');
       expect(member.logTail()).toContain(`${link} no longer leads to the data`);
+      await stop();
+    });
+
+    it.concurrent('exits when a second member on other ports has opened its store, which keeps all writes', async ({
+      expect,
+    }) => {
+      const directory = copyOfTemplate();
+      const first = await start(directory);
+      await first.client.kv.put('2 in the WAL', 'v');
+      fs.rmSync(join(directory, engine, 'LOCK'));
+      await expect.poll(async () => (await first.ctl('doctor')).output).toMatch(/warning: .*LOCK was deleted/);
+      const second = await start(directory);
+      await expect(first.client.kv.put('lost', 'v', { timeout: 3_000 })).rejects.toThrow();
+      expect(await first.member.exited).toMatchObject({ code: 4 });
+      await second.client.kv.put('3 on the second', 'v');
+      await Promise.all([first.stop(), second.stop()]);
+      expect(await keysAfterStart(directory)).toEqual(['1 in a table', '2 in the WAL', '3 on the second']);
+    });
+
+    it.concurrent.for([
+      ['any access', 0o000],
+      ['write access', 0o500],
+    ] as const)('is reached by doctor without %s to its files', async ([, mode], { expect }) => {
+      const directory = copyOfTemplate();
+      const { client, stop, ctl } = await start(directory, WITHOUT_PRIVILEGES);
+      await client.kv.put('2 in the WAL', 'v');
+      const doctor = async () => (await ctl('doctor')).output;
+      fs.chmodSync(join(directory, engine), mode);
+      await expect.poll(doctor).toMatch(/CRITICAL: \w+ could not restart: the member has lost access to its files/);
+      expect(await ctl('snapshot', 'save', `${directory}.db`)).toMatchObject({ code: 0 });
+      fs.chmodSync(join(directory, engine), 0o700);
+      await expect.poll(doctor).not.toContain('could not restart');
       await stop();
     });
 

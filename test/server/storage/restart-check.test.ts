@@ -11,7 +11,7 @@ it('RestartCheck warns once if it cannot read the files three times in a row', a
   const check = new RestartCheck({
     engine: { name: 'classic-level', findDamage: () => Promise.reject(new Error('EACCES')) },
     identityFile: new KeptIdentityFile(new MemoryIdentityFile()),
-    paths: { configured: 'data', resolved: 'data', engine: 'data/classic-level' },
+    paths: { configured: 'data', isRelative: true, resolved: 'data', engine: 'data/classic-level' },
     clock,
     logger: { ...silentLogger, warn },
   });

@@ -14,6 +14,11 @@ export function readFailure(file: string, error: unknown): unknown {
     : error;
 }
 
+/** Returns the error for an open engine that has lost its directory or its WAL. */
+export function lostFiles(folder: string): EngineError {
+  return corruptionError(`the files in ${folder} were deleted, moved or replaced while in use`);
+}
+
 export function corruptionError(what: string): EngineError {
   return new EngineError('CORRUPTION', what);
 }

@@ -3,6 +3,7 @@
  * data and then delete it. The only repair is to truncate a torn manifest edit. docs/adr/0019 explains what the
  * checks prove.
  */
+import { existsSync } from 'node:fs';
 import { stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists } from '../../files.js';
@@ -10,13 +11,24 @@ import { type Damage, EngineError, type EngineIterator, type EngineOp, type KeyR
 import { corruptFile, corruptionError } from './corruption.js';
 import { EngineFolder, type FolderNames } from './engine-folder.js';
 import { FreshTables } from './fresh-tables.js';
+import { HeldStore } from './held-store.js';
 import { LiveWal } from './live-wal.js';
 import { RestartFiles } from './restart-files.js';
+import { type Flush, WalRepair } from './wal-repair.js';
 import { WalSequence, repeatedOp } from './wal-sequence.js';
 import type { Table, TornTail } from './manifest.js';
 import { readSyncMark, SyncMark } from './sync-mark.js';
 import type { TableFile } from './table-cursor.js';
 import { findCorruptionInTable } from './table-file.js';
+
+export interface EngineFilesDeps {
+  /** An attempt to open the engine that always fails, and changes no data. It fails with LOCKED if the engine is open. */
+  readonly tryLock: () => Promise<void>;
+  readonly flush: Flush;
+  /** Decodes a value as the engine stores it. */
+  readonly loadedValue: (stored: Buffer) => Buffer;
+  readonly onWalRepaired: ((description: string) => void) | undefined;
+}
 
 export class EngineFiles {
   readonly #folder: EngineFolder;
@@ -27,59 +39,88 @@ export class EngineFiles {
   /** The latest sequence number that is known to be fsynced. */
   #synced = 0;
   readonly #mark: SyncMark;
+  readonly #tryLock: () => Promise<void>;
+  readonly #store: HeldStore;
   readonly #wal: LiveWal;
+  readonly #walRepair: WalRepair;
   readonly #restartFiles: RestartFiles;
   readonly #tables: FreshTables;
   /** Whether the last write was synced. */
   #wasSynced = false;
 
-  /** `folder` is the engine's directory, which must exist. `loadedValue` decodes a value as the engine stores it. */
-  constructor(folder: string, loadedValue: (stored: Buffer) => Buffer = (stored) => stored) {
-    this.#folder = new EngineFolder(folder);
-    this.#mark = new SyncMark(folder);
-    this.#wal = new LiveWal(this.#folder, this.#mark);
-    this.#restartFiles = new RestartFiles(this.#folder, this.#wal);
+  /** `path` is the engine's directory, which must exist. */
+  constructor(path: string, { tryLock, flush, loadedValue, onWalRepaired: onRepaired }: EngineFilesDeps) {
+    const folder = new EngineFolder(path);
+    this.#mark = new SyncMark(path);
+    const store = new HeldStore(folder, this.#mark);
+    const wal = new LiveWal(folder, store);
+    const restartFiles = new RestartFiles(folder, wal);
+    this.#folder = folder;
+    this.#tryLock = tryLock;
+    this.#store = store;
+    this.#wal = wal;
+    this.#restartFiles = restartFiles;
+    this.#walRepair = new WalRepair({ folder, store, wal, restartFiles, flush, onRepaired });
     this.#tables = new FreshTables(() => this.#listTables(), loadedValue);
   }
 
   /**
    * Verifies all files, and rejects with EngineError CORRUPTION, naming the corrupt file. Files that another process is
-   * changing can look corrupt. So before it rejects or truncates a file, it calls `tryLock`, an attempt to open the
-   * engine that always fails. If that fails with LOCKED, it rejects with LOCKED instead.
+   * changing can look corrupt. So before it rejects or truncates a file, it calls `refuseLocked`.
    */
-  async check(tryLock: () => Promise<void>): Promise<void> {
+  async check(): Promise<void> {
     const tornTail = await this.#check().catch(async (error: unknown) => {
-      await refuseLocked(tryLock);
+      await this.refuseLocked();
       throw error;
     });
     if (tornTail === undefined) return;
     // A crash left the manifest's last edit incomplete, which the engine would usually reject, so truncate that edit.
     // The files that the earlier edits list are intact.
-    await refuseLocked(tryLock);
+    await this.refuseLocked();
     const { path, at, size } = tornTail;
     // If the manifest has grown, its last edit was not torn: another process was still writing it.
-    if ((await ifExists(stat(path)))?.size !== size) return this.check(tryLock);
+    if ((await ifExists(stat(path)))?.size !== size) return this.check();
     await truncate(path, at);
   }
 
+  /** See `Engine.refuseLocked`. */
+  async refuseLocked(): Promise<void> {
+    // The attempt would create a missing lock file.
+    if (!existsSync(join(this.#folder.path, 'LOCK'))) return;
+    await this.#tryLock().catch((error: unknown) => {
+      if (error instanceof EngineError && error.code === 'LOCKED') throw error;
+    });
+  }
+
   /** Call it when the engine has opened its files. */
-  onOpened(): void {
-    this.#wal.open();
+  async onOpened(): Promise<void> {
+    this.#store.open();
+    this.#wal.check();
+    await this.#restartFiles.open();
   }
 
   /** Whether the engine's path now leads to files that are not its own. */
-  get isReplaced(): boolean {
-    return this.#wal.isDirectoryReplaced;
+  get isForeign(): boolean {
+    try {
+      return this.#store.isReplaced || this.#store.isOpenedElsewhere();
+    } catch {
+      return false; // The engine cannot change files that this process cannot reach.
+    }
   }
 
-  /** Throws CORRUPTION if the directory or the WAL is gone. Call it before anything that can make the engine create files. */
+  /** See `Engine.hasLostLock`. */
+  hasLostLock(): boolean {
+    return this.#store.hasLostLock;
+  }
+
+  /** Throws CORRUPTION if the files are no longer the engine's. Call it before anything that can make it create files. */
   assertInPlace(): void {
     this.#wal.check();
   }
 
   /** Like `assertInPlace`. An unsynced write directly after a synced one skips the check, which halves its cost. */
   beforeWrite(isSynced: boolean): void {
-    if (isSynced || !this.#wasSynced) this.#wal.check();
+    if (isSynced || !this.#wasSynced) this.#wal.checkBeforeWrite();
     this.#wasSynced = isSynced;
   }
 
@@ -93,6 +134,11 @@ export class EngineFiles {
   async repair(): Promise<string | undefined> {
     this.#wal.check();
     return this.#restartFiles.repair();
+  }
+
+  /** Returns whether the WAL is damaged, and the next write will repair it. */
+  prepareWalRepair(): Promise<boolean> {
+    return this.#walRepair.retry();
   }
 
   /** Verifies the table files of the open engine. A missing or short file is left to `findDamage`, and ends no member. */
@@ -131,17 +177,19 @@ export class EngineFiles {
   }
 
   /**
-   * Awaits `work`, an engine write of `operations` operations, and records how far the WAL is fsynced. After a failed
-   * write, the caller must not write again.
+   * Awaits `work`, an engine write of `operations`, repairs a damaged WAL, and records how far the WAL is fsynced. After a
+   * failed write, the caller must not write again.
    */
-  async write(work: Promise<void>, operations: number, isSynced: boolean): Promise<void> {
+  async write(work: Promise<void>, operations: readonly EngineOp[], isSynced: boolean): Promise<void> {
     try {
       await work;
     } catch (error: unknown) {
       this.#markFailedWrite();
       throw error;
     }
-    this.#operations += operations;
+    this.#operations += operations.length;
+    const last = operations.at(-1);
+    if (this.#walRepair.isDue && last !== undefined) await this.#walRepair.run(last.key, this.#operations);
     if (!isSynced) return;
     this.#synced = this.#operations;
     this.#mark.set({ operation: this.#synced, isLast: false });
@@ -155,9 +203,15 @@ export class EngineFiles {
     return this.#tables.iterate(range, pinned);
   }
 
-  close(): void {
+  /** Await it before the engine is closed. */
+  idle(): Promise<void> {
+    return this.#walRepair.idle();
+  }
+
+  close(isEngineClosed = true): void {
     this.#mark.close();
     this.#wal.close();
+    this.#store.close(isEngineClosed);
   }
 
   #markFailedWrite(): void {
@@ -218,12 +272,6 @@ export class EngineFiles {
     const at = await findCorruptionInTable(path, pause);
     if (at !== undefined) throw corruptFile(path, at);
   }
-}
-
-async function refuseLocked(tryLock: () => Promise<void>): Promise<void> {
-  await tryLock().catch((error: unknown) => {
-    if (error instanceof EngineError && error.code === 'LOCKED') throw error;
-  });
 }
 
 /** Returns whether the directory exists and contains a non-empty WAL or table file. */

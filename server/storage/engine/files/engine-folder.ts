@@ -1,5 +1,5 @@
 /** Lists the files in an engine's directory and matches them with its manifest. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists, isMissing } from '../../files.js';
@@ -9,7 +9,7 @@ import type { TableFile } from './table-cursor.js';
 
 const LOG = /^(\d+)\.log$/;
 const TABLE = /^(\d+)\.(?:ldb|sst)$/;
-const MANIFEST_NAME = /^(MANIFEST-\d+)\n$/;
+const MANIFEST_NAME = /^(MANIFEST-(\d+))\n$/;
 
 /** The names of the WAL and table files, by file number. The engines never reuse a number. */
 export interface FolderNames {
@@ -31,6 +31,20 @@ export class EngineFolder {
 
   namesSync(): FolderNames {
     return classify(readdirSync(this.path));
+  }
+
+  /** Returns the manifest that CURRENT names, or undefined if CURRENT cannot be read. */
+  currentManifestSync(): { readonly number: number; readonly path: string } | undefined {
+    try {
+      const [, name, number] = MANIFEST_NAME.exec(readFileSync(join(this.path, 'CURRENT'), 'latin1')) ?? [];
+      return name === undefined ? undefined : { number: Number(number), path: join(this.path, name) };
+    } catch {
+      return undefined;
+    }
+  }
+
+  walPath(number: number): string {
+    return join(this.path, `${String(number).padStart(6, '0')}.log`);
   }
 
   /** Reads the current manifest, or returns undefined if CURRENT is missing. Rejects with CORRUPTION. */

@@ -16,6 +16,8 @@ export interface Manifest {
   readonly firstWal: number;
   /** Every operation up to this sequence number is in a table or in a WAL file that is replayed. */
   readonly lastSequence: number;
+  /** Every operation up to this sequence number is in a table. Only RocksDB records it; for LevelDB it is 0. */
+  readonly flushedSequence: number;
   /** Set if a crash left the last record (version edit) of the MANIFEST file incomplete. */
   readonly tornTail: TornTail | undefined;
 }
@@ -32,6 +34,7 @@ interface Draft {
   readonly tables: Map<number, Table>;
   firstWal: number;
   lastSequence: number | undefined;
+  flushedSequence: number;
 }
 
 /** The field tags of a VersionEdit. Only RocksDB uses those from 100 on. */
@@ -56,7 +59,7 @@ const LAST_DETAIL = 1;
 
 /** Reads a manifest, ignoring a torn last edit, which never took effect. Rejects with EngineError CORRUPTION. */
 export async function readManifest(path: string): Promise<Manifest> {
-  const draft: Draft = { tables: new Map(), firstWal: 0, lastSequence: undefined };
+  const draft: Draft = { tables: new Map(), firstWal: 0, lastSequence: undefined, flushedSequence: 0 };
   let tornAt: number | undefined;
   const size = await readWalRecords(path, Infinity, (record) => {
     if (record.isGap && !record.isTorn) throw corruptFile(path, tornAt ?? record.at);
@@ -66,9 +69,9 @@ export async function readManifest(path: string): Promise<Manifest> {
     if (record.isGap) tornAt ??= record.begunAt ?? record.at;
     else if (!takeEdit(draft, record.payload)) throw corruptFile(path, record.at);
   });
-  const { tables, firstWal, lastSequence } = draft;
+  const { lastSequence } = draft;
   if (lastSequence === undefined) throw corruptFile(path, tornAt ?? size);
-  return { tables, firstWal, lastSequence, tornTail: tornAt === undefined ? undefined : { path, at: tornAt, size } };
+  return { ...draft, lastSequence, tornTail: tornAt === undefined ? undefined : { path, at: tornAt, size } };
 }
 
 function takeEdit(draft: Draft, bytes: Buffer): boolean {
@@ -116,13 +119,14 @@ function takeField(draft: Draft, edit: WireReader): boolean {
   }
 }
 
-function takeNewFile({ tables }: Draft, edit: WireReader, hasDetails: boolean): void {
+function takeNewFile(draft: Draft, edit: WireReader, hasDetails: boolean): void {
   edit.varint(); // The table's level.
   const number = edit.varint();
-  tables.set(number, { size: edit.varint(), firstKey: copyUserKey(edit.bytes()), lastKey: copyUserKey(edit.bytes()) });
+  const size = edit.varint();
+  draft.tables.set(number, { size, firstKey: copyUserKey(edit.bytes()), lastKey: copyUserKey(edit.bytes()) });
   if (!hasDetails) return;
   edit.varint(); // Skip the table's smallest sequence number.
-  edit.varint(); // Skip the table's largest sequence number.
+  draft.flushedSequence = Math.max(draft.flushedSequence, edit.varint());
   while (edit.varint() > LAST_DETAIL) edit.bytes();
 }
 

@@ -1,36 +1,56 @@
-/** Checks that the files from which an open engine would restart are complete. It reads no table, and 7 bytes of each WAL. */
-import { open, readdir, readFile, stat } from 'node:fs/promises';
+/**
+ * Checks that the files from which an open engine would restart are complete and accessible. It reads no table, and 7 bytes
+ * of each WAL.
+ */
+import { access, constants, open, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { replaceFile } from '#common/platform/replace-file.js';
-import { ifExists, syncDirectoryEntries } from '../../files.js';
+import { ifExists, isDenied, syncDirectoryEntries } from '../../files.js';
 import { type Damage, EngineError } from '../engine.js';
+import { corruptionError } from './corruption.js';
 import type { EngineFolder, FolderNames } from './engine-folder.js';
-import type { LiveWal } from './live-wal.js';
+import type { LiveWal, WalDamage } from './live-wal.js';
 import type { Manifest } from './manifest.js';
-
-/** The header of a WAL record has its length and type, so it is never all zeros. */
-const RECORD_HEADER_BYTES = 7;
+import { HEADER_BYTES, startsWithHole } from './wal-records.js';
 
 const unreadable = (description: string): Damage => ({ description, affectsReads: true });
+const lostAccess = ({ message }: Error): string => `the member has lost access to its files (${message})`;
 
 export class RestartFiles {
   readonly #folder: EngineFolder;
   readonly #wal: LiveWal;
-  /** The highest `firstWal` that the manifest has had. */
-  #firstWal = 0;
+  /** The newest manifest that could be read. */
+  #known: Manifest | undefined;
 
   constructor(folder: EngineFolder, wal: LiveWal) {
     this.#folder = folder;
     this.#wal = wal;
   }
 
-  /** Describes a file that is missing or short. `synced` is the sequence number of the last fsynced operation. */
+  /** Call it when the engine has been opened, so that its tables are known even if the manifest is lost at once. */
+  async open(): Promise<void> {
+    await this.#readManifest().catch(() => undefined);
+  }
+
+  /** Describes the worst damage. `synced` is the sequence number of the last fsynced operation. */
   async findDamage(synced: number): Promise<Damage | undefined> {
     try {
       return await this.#find(synced);
     } catch (error: unknown) {
-      if (error instanceof EngineError && error.code === 'CORRUPTION') return unreadable(error.message);
-      throw error;
+      if (isDenied(error)) return unreadable(lostAccess(error));
+      if (!(error instanceof EngineError && error.code === 'CORRUPTION')) throw error;
+      const table = await this.#findShortKnownTable();
+      return unreadable(table === undefined ? error.message : `${table}, and ${error.message}`);
+    }
+  }
+
+  /** Whether the engine can read all tables and create files. A compaction that cannot do so ends the member. */
+  async canCompact(manifest: Manifest): Promise<boolean> {
+    try {
+      const shortTables = await this.#findShortTables(manifest, await this.#folder.names());
+      return shortTables.size === 0 && (await this.#findLostWriteAccess()) === undefined;
+    } catch {
+      return false;
     }
   }
 
@@ -48,25 +68,56 @@ export class RestartFiles {
   }
 
   async #find(synced: number): Promise<Damage | undefined> {
-    const { path } = this.#folder;
-    const firstWal = this.#firstWal;
-    const manifest = await this.#folder.readLiveManifest();
-    if (manifest === undefined) return unreadable(`${join(path, 'CURRENT')} is missing`);
-    if (manifest.firstWal < firstWal) return unreadable(`the MANIFEST file in ${path} was truncated`);
-    this.#firstWal = Math.max(this.#firstWal, manifest.firstWal);
+    const manifest = await this.#readManifest();
     const names = await this.#folder.names();
     const shortTables = await this.#findShortTables(manifest, names);
     const isWalDamaged = await this.#isWalDamaged(manifest, names, synced);
-    if (shortTables.size === 0 && !isWalDamaged) return undefined;
+    if (shortTables.size === 0 && !isWalDamaged) return this.#findLostWriteAccess();
     // The engine removes a file from the manifest before it deletes the file.
-    const now = await this.#folder.readLiveManifest();
-    for (const [number, description] of shortTables) if (now?.tables.has(number)) return unreadable(description);
-    if (!isWalDamaged || now?.firstWal !== manifest.firstWal) return undefined;
-    const description = `a write-ahead log (*.log) in ${path} was emptied, truncated or replaced`;
+    const now = await this.#readManifest();
+    for (const [number, description] of shortTables) if (now.tables.has(number)) return unreadable(description);
+    if (!isWalDamaged || now.firstWal !== manifest.firstWal) return undefined;
+    const known = this.#wal.damage;
+    const damage: WalDamage =
+      known !== undefined && known.number >= now.firstWal
+        ? known
+        : { number: now.firstWal, cause: 'emptied or replaced' };
+    this.#wal.damage = damage;
+    const description = `a write-ahead log (*.log) in ${this.#folder.path} was ${damage.cause}`;
     return { description, affectsReads: false };
   }
 
-  /** Returns a description of each missing or short table, by its number. */
+  async #readManifest(): Promise<Manifest> {
+    const { path } = this.#folder;
+    const firstWal = this.#known?.firstWal ?? 0;
+    const manifest = await this.#folder.readLiveManifest();
+    if (manifest === undefined) throw corruptionError(`${join(path, 'CURRENT')} is missing`);
+    if (manifest.firstWal < firstWal) throw corruptionError(`the MANIFEST file in ${path} was truncated`);
+    if (manifest.firstWal >= (this.#known?.firstWal ?? 0)) this.#known = manifest;
+    return manifest;
+  }
+
+  /** Describes a damaged table of the last readable manifest, unless a compaction may have deleted it since. */
+  async #findShortKnownTable(): Promise<string | undefined> {
+    const known = this.#known;
+    const names = await this.#folder.names();
+    if (known === undefined || [...names.tables.keys()].some((number) => !known.tables.has(number))) return undefined;
+    const [first] = (await this.#findShortTables(known, names)).values();
+    return first;
+  }
+
+  /** A start creates files in the directory, and opens two existing files for writing. */
+  async #findLostWriteAccess(): Promise<Damage | undefined> {
+    try {
+      for (const name of ['', 'LOCK', 'synced']) await ifExists(access(join(this.#folder.path, name), constants.W_OK));
+      return undefined;
+    } catch (error: unknown) {
+      if (isDenied(error)) return { description: lostAccess(error), affectsReads: false };
+      throw error;
+    }
+  }
+
+  /** Returns a description of each missing or short table, by its number. Rejects if a table may not be read. */
   async #findShortTables({ tables }: Manifest, names: FolderNames): Promise<ReadonlyMap<number, string>> {
     const { path } = this.#folder;
     const found = new Map<number, string>();
@@ -77,17 +128,17 @@ export class RestartFiles {
         found.set(number, `the table file ${number} is missing from ${path}`);
       else if (stats.size < size)
         found.set(number, `${join(path, name)} has ${stats.size} bytes, and ${size} were written`);
+      else await ifExists(access(join(path, name), constants.R_OK));
     }
     return found;
   }
 
   async #isWalDamaged(manifest: Manifest, names: FolderNames, synced: number): Promise<boolean> {
-    if ((this.#wal.damagedNumber ?? -1) >= manifest.firstWal) return true;
+    if ((this.#wal.damage?.number ?? -1) >= manifest.firstWal) return true;
     const files = this.#folder.walFilesOf(manifest, names);
     const starts = await Promise.all(files.map((file) => ifExists(readStart(file))));
     const written = starts.filter((start) => start !== undefined && start.length > 0);
-    // The engine continues at its old offset in an emptied file, which leaves zeros before it.
-    const hasHole = written.some((start) => start?.length === RECORD_HEADER_BYTES && start.every((byte) => byte === 0));
+    const hasHole = written.some((start) => start !== undefined && startsWithHole(start));
     const lacksWrites = written.length === 0 && synced > manifest.lastSequence;
     return hasHole || lacksWrites;
   }
@@ -96,7 +147,7 @@ export class RestartFiles {
 async function readStart(path: string): Promise<Buffer> {
   const file = await open(path, 'r');
   try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(RECORD_HEADER_BYTES), 0, RECORD_HEADER_BYTES, 0);
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES, 0);
     return buffer.subarray(0, bytesRead);
   } finally {
     await file.close();

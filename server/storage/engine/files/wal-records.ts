@@ -8,7 +8,7 @@ import { FileWindow } from './file-window.js';
 
 const BLOCK_BYTES = 32 * 1024;
 /** A fragment header: checksum (4 bytes), length (2) and type (1). */
-const HEADER_BYTES = 7;
+export const HEADER_BYTES = 7;
 /** The smallest unit that a disk writes. */
 const SECTOR_BYTES = 512;
 
@@ -34,6 +34,14 @@ export interface WalGap {
   readonly isTorn: boolean;
   /** The offset of the record's first fragment, if that fragment is intact. */
   readonly begunAt?: number | undefined;
+}
+
+/**
+ * Whether the first `HEADER_BYTES` of a WAL are zeros, which no header is. The engine continues at its old offset in an
+ * emptied file, which leaves zeros before that offset.
+ */
+export function startsWithHole(start: Buffer): boolean {
+  return start.length === HEADER_BYTES && start.every((byte) => byte === 0);
 }
 
 type Visit = (record: WalRecord | WalGap) => void;

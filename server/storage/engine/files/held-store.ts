@@ -1,0 +1,74 @@
+/** Tells whether the directory, the lock file and the manifest at an open engine's path are still that engine's own. */
+import { join } from 'node:path';
+import type { EngineFolder } from './engine-folder.js';
+import { HeldPath } from './held-path.js';
+import type { SyncMark } from './sync-mark.js';
+
+/** RocksDB starts a new manifest at this size. Otherwise the engines start one only when they open a store. */
+const MANIFEST_BYTES_MAX = 1024 ** 3;
+
+export class HeldStore {
+  readonly #folder: EngineFolder;
+  readonly #mark: SyncMark;
+  #directory: HeldPath | undefined;
+  /** Closing any descriptor of the lock file releases the engine's lock, so no other code may open that file. */
+  #lock: HeldPath | undefined;
+  #manifest: { readonly number: number; readonly file: HeldPath } | undefined;
+
+  constructor(folder: EngineFolder, mark: SyncMark) {
+    this.#folder = folder;
+    this.#mark = mark;
+  }
+
+  /** Call it when the engine has just been opened. */
+  open(): void {
+    this.#directory = new HeldPath(this.#folder.path);
+    // On Windows, the engine's handle excludes all others, and also prevents the deletion of the file.
+    if (process.platform !== 'win32') this.#lock = new HeldPath(join(this.#folder.path, 'LOCK'));
+    this.#holdCurrentManifest();
+  }
+
+  /** An engine that could not be closed must keep its lock. */
+  close(isEngineClosed: boolean): void {
+    this.#directory?.close();
+    this.#manifest?.file.close();
+    if (isEngineClosed) this.#lock?.close();
+    this.#directory = undefined;
+    this.#lock = undefined;
+    this.#manifest = undefined;
+  }
+
+  /** Whether the engine's path now leads to another directory, or to the files of another engine. */
+  get isReplaced(): boolean {
+    return this.#directory?.find() === 'replaced' || this.#mark.isReplaced();
+  }
+
+  /** Whether the lock file was deleted or replaced, so that it no longer keeps other processes out. */
+  get hasLostLock(): boolean {
+    return typeof this.#lock?.find() === 'string';
+  }
+
+  /** Whether another process has opened the store since this engine did. */
+  isOpenedElsewhere(): boolean {
+    const own = this.#manifest;
+    if (own === undefined || (this.#folder.currentManifestSync()?.number ?? 0) <= own.number) return false;
+    if (own.file.size < MANIFEST_BYTES_MAX || this.hasLostLock) return true;
+    this.#holdCurrentManifest();
+    return false;
+  }
+
+  /** Returns the manifest if it, the lock file and the directory are all the engine's own. */
+  ownManifest(): HeldPath | undefined {
+    if (this.isReplaced || this.hasLostLock || this.isOpenedElsewhere()) return undefined;
+    const file = this.#manifest?.file;
+    return typeof file?.find() === 'object' ? file : undefined;
+  }
+
+  #holdCurrentManifest(): void {
+    const current = this.#folder.currentManifestSync();
+    if (current === undefined) return;
+    const file = new HeldPath(current.path);
+    this.#manifest?.file.close();
+    this.#manifest = { number: current.number, file };
+  }
+}

@@ -1,0 +1,140 @@
+/** Runs the restart check on a real data directory, one check at a time. */
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { identityFileIn } from '../../../server/storage/data-dir/data-directory.js';
+import { foundingIdentity, writeIdentity } from '../../../server/storage/data-dir/identity.js';
+import { KeptIdentityFile } from '../../../server/storage/data-dir/kept-identity.js';
+import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.js';
+import { RestartCheck } from '../../../server/storage/restart-check.js';
+
+const identityOf = (memberId: bigint) =>
+  foundingIdentity({ clusterId: 1n, memberId }, 'classic-level', new Map(), undefined);
+
+async function start({ isRelative = false } = {}) {
+  const root = fs.mkdtempSync(join(tmpdir(), 'quorate-restart-check-'));
+  const paths = {
+    configured: join(root, 'link'),
+    isRelative,
+    resolved: join(root, 'data'),
+    engine: join(root, 'data', 'classic-level'),
+  };
+  const engine = new ClassicLevelEngine(paths.engine);
+  await engine.open();
+  await engine.write([{ type: 'put', key: Buffer.from('k'), value: Buffer.from('v') }], { sync: true });
+  fs.symlinkSync(paths.resolved, paths.configured);
+  const identityFile = new KeptIdentityFile(identityFileIn(paths.resolved));
+  await writeIdentity(identityFile, identityOf(1n));
+  const lines: string[] = [];
+  const logger = {
+    ...silentLogger,
+    warn: (text: string) => lines.push(`warn: ${text}`),
+    error: (text: string) => lines.push(`error: ${text}`),
+  };
+  let due = (): void => undefined;
+  let onScheduled = (): void => undefined;
+  const setTimer = (callback: () => void) => {
+    due = callback;
+    onScheduled();
+    return { cancel: () => undefined };
+  };
+  const check = new RestartCheck({ engine, identityFile, paths, clock: { now: () => 0, setTimer }, logger });
+  await check.keepIdentity();
+  check.start();
+  onTestFinished(async () => {
+    await check.stop();
+    await engine.close();
+    fs.rmSync(root, { recursive: true });
+  });
+  const run = async (checks: number) => {
+    for (let count = 0; count < checks; count += 1) {
+      await new Promise<void>((resolve) => {
+        onScheduled = resolve;
+        due();
+      });
+    }
+    return { problem: check.problem, warnings: check.warnings, lines };
+  };
+  const fileOf = (pattern: RegExp): string =>
+    join(paths.engine, fs.readdirSync(paths.engine).find((name) => pattern.test(name)) ?? 'none');
+  return { engine, paths, run, fileOf, identityPath: join(paths.resolved, 'identity.json') };
+}
+
+const HEALTHY = { problem: undefined, warnings: [], lines: [] };
+
+describe('RestartCheck', () => {
+  it('reports damage from the second check on, until it is undone', async () => {
+    const { run, fileOf } = await start();
+    expect(await run(2)).toEqual(HEALTHY);
+    const manifest = fileOf(/^MANIFEST/);
+    fs.renameSync(manifest, `${manifest}.moved`);
+    expect(await run(1)).toEqual(HEALTHY);
+    expect(await run(2)).toMatchObject({
+      problem: expect.stringContaining(`${manifest} is missing`),
+      lines: [expect.stringMatching(/^error: this member could not restart/)],
+    });
+    fs.renameSync(`${manifest}.moved`, manifest);
+    expect((await run(1)).problem).toBeUndefined();
+  });
+
+  it('repairs an emptied WAL at the first check, and reports no problem', async () => {
+    const { engine, run, fileOf } = await start();
+    fs.truncateSync(fileOf(/\.log$/));
+    await run(1);
+    expect(await engine.findDamage()).toBeUndefined();
+    expect(await run(2)).toEqual(HEALTHY);
+  });
+
+  it('rewrites a deleted identity.json', async () => {
+    const { run, identityPath } = await start();
+    const own = fs.readFileSync(identityPath, 'utf8');
+    fs.rmSync(identityPath);
+    expect(await run(2)).toMatchObject({ problem: undefined, lines: [expect.stringContaining('is rewritten')] });
+    expect(fs.readFileSync(identityPath, 'utf8')).toBe(own);
+  });
+
+  it("reports another member's identity.json, and leaves it unchanged", async () => {
+    const { paths, run, identityPath } = await start();
+    await writeIdentity(identityFileIn(paths.resolved), identityOf(2n));
+    const foreign = fs.readFileSync(identityPath, 'utf8');
+    expect((await run(3)).problem).toBe(`${identityPath} was overwritten`);
+    expect(fs.readFileSync(identityPath, 'utf8')).toBe(foreign);
+  });
+
+  it('accepts a directory that was moved and replaced by a link to it', async () => {
+    const { paths, run } = await start();
+    for (const path of [paths.engine, paths.resolved]) {
+      fs.renameSync(path, `${path}.moved`);
+      fs.symlinkSync(`${path}.moved`, path);
+    }
+    expect(await run(2)).toEqual(HEALTHY);
+  });
+
+  it('reports an absolute path that leads nowhere as a problem', async () => {
+    const { paths, run } = await start();
+    fs.unlinkSync(paths.configured);
+    expect((await run(2)).problem).toBe(`${paths.configured} no longer leads to the data in ${paths.resolved}`);
+  });
+
+  it('only warns of a relative path that leads nowhere', async () => {
+    const { paths, run } = await start({ isRelative: true });
+    fs.unlinkSync(paths.configured);
+    expect(await run(3)).toEqual({
+      problem: undefined,
+      warnings: [expect.stringContaining('no longer leads to the data')],
+      lines: [expect.stringMatching(/^warn: .*relative --data-dir/)],
+    });
+  });
+
+  it('logs a deleted LOCK as an error, which does not prevent a restart', async () => {
+    const { run, fileOf } = await start();
+    fs.rmSync(fileOf(/^LOCK$/));
+    expect(await run(3)).toEqual({
+      problem: undefined,
+      warnings: [expect.stringContaining('LOCK was deleted')],
+      lines: [expect.stringMatching(/^error: .*LOCK was deleted/)],
+    });
+  });
+});
