@@ -1,5 +1,5 @@
 /** Operator mistakes that could leave two clusters or histories at the same addresses, with real members. */
-import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,111 +14,13 @@ import { termFloorAt } from '../../server/node/options.js';
 import { restore } from '../../server/restore.js';
 import { startServer } from '../../server/server.js';
 import { runCtl } from '../ctl/fake-host.js';
-import { initialClusterOf, memberFlags } from '../harness/member-flags.js';
-import { freePort } from '../harness/ports.js';
-import { callMember, changeMembership, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
-import { backUp, runCommand } from './restoring.js';
+import { ALONE, machines as machinesWith, NAMES, read, url, write, writeUnderLock } from './machines.js';
+import { callMember, changeMembership, idOf, memberAdd, memberRemove } from './members-client.js';
+import { backUp } from './restoring.js';
 
 const root = await mkdtemp(join(tmpdir(), 'quorate-two-clusters-'));
 const backup = join(root, 'backup.db');
-const NAMES = ['a', 'b', 'c'] as const;
-type Name = (typeof NAMES)[number];
-const ALONE = { 'initial-cluster': undefined };
-const url = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
-
-/** Three machines whose members are stopped at the end of the test. */
-async function machines({ expect, onTestFinished }: TestContext) {
-  const folder = await mkdtemp(join(root, 'run-'));
-  const urls = { a: await url(), b: await url(), c: await url() };
-  const logs = { a: '', b: '', c: '' };
-  const stops = new Map<Name, () => Promise<void>>();
-  const stop = async (...names: readonly Name[]) => Promise.all(names.map(async (name) => stops.get(name)?.()));
-  onTestFinished(async () => void (await stop(...NAMES)));
-  const start = (name: Name, flags = {}): Promise<RunningServer> => {
-    logs[name] = '';
-    const log = (text: string, facts?: object): void => {
-      logs[name] += `${text} ${facts !== undefined && 'reasons' in facts ? JSON.stringify(facts.reasons) : ''}\n`;
-    };
-    const config = createConfig({
-      ...memberFlags(name, urls),
-      'data-dir': join(folder, name),
-      ...flags,
-    });
-    const stopping = new AbortController();
-    const resolveSrv = async (service: string) =>
-      (service.includes('-ssl') ? [] : NAMES).map((each) => ({
-        name: '127.0.0.1',
-        port: Number(new URL(urls[each]).port),
-        priority: 0,
-        weight: 0,
-      }));
-    const logger = { ...silentLogger, info: log, warn: log, error: log };
-    const server = startServer(config, { logger, resolveSrv, signal: stopping.signal });
-    const started = server.catch(() => undefined);
-    stops.set(name, async () => {
-      stopping.abort();
-      await (await started)?.stop();
-    });
-    return server;
-  };
-  const erase = (name: Name): Promise<void> => rm(join(folder, name), { recursive: true, force: true });
-  return {
-    urls,
-    logs,
-    start,
-    stop,
-    erase,
-    /** Copies a stopped member's data directory, and resolves with a function that restores the copy. */
-    async copy(name: Name): Promise<() => Promise<void>> {
-      const [live, copy] = [join(folder, name), join(folder, `${name}.copy`)];
-      await cp(live, copy, { recursive: true });
-      return () => erase(name).then(() => cp(copy, live, { recursive: true }));
-    },
-    listed: `--initial-cluster=${initialClusterOf(urls)}`,
-    logged: (name: Name, text: string) => expect.poll(() => logs[name], { timeout: 30_000 }).toContain(text),
-    identity: async (name: Name) => JSON.parse(await readFile(join(folder, name, 'identity.json'), 'utf8')),
-    async restore(name: Name, flags: readonly string[], command = restore, file = backup): Promise<void> {
-      await erase(name);
-      const own = [`--name=${name}`, `--data-dir=${join(folder, name)}`, `--listen-peer-urls=${urls[name]}`];
-      expect(await runCommand(command, [file, ...own, ...flags])).toMatchObject({ reason: 'stopped' });
-    },
-    async runOriginal(): Promise<void> {
-      for (const server of await Promise.all(NAMES.map((name) => start(name)))) await write(server, 'original');
-      await stop(...NAMES);
-    },
-    async add(name: Name, to: RunningServer): Promise<RunningServer> {
-      await changeMembership(to, memberAdd, { peerURLs: [urls[name]], isLearner: false });
-      const server = await start(name, { 'initial-cluster-state': 'existing' });
-      const members = async () => (await callMember(server, memberList, { linearizable: false })).members;
-      await expect
-        .poll(members, { timeout: 30_000 })
-        .toContainEqual(expect.objectContaining({ name, isLearner: false }));
-      return server;
-    },
-  };
-}
-
-async function write(server: RunningServer, value: string): Promise<void> {
-  const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
-  await client.kv.put('k', value);
-  await client.close();
-}
-
-async function writeUnderLock(server: RunningServer): Promise<{ token: number; revision: number }> {
-  const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
-  const written = await client
-    .mutex('m')
-    .run(async ({ token }) => ({ token, revision: (await client.kv.put('k', '')).revision }));
-  await client.close();
-  return written;
-}
-
-async function read(server: RunningServer): Promise<string | undefined> {
-  const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
-  const found = await client.kv.get('k');
-  await client.close();
-  return found?.text();
-}
+const machines = (context: TestContext) => machinesWith(context, backup);
 
 /** Uses Status, because a member that has just joined is still a learner, which lists no members. */
 const clusterOf = async (server: RunningServer) =>
