@@ -30,6 +30,7 @@ import { OTHER_HISTORY_MESSAGE } from './log-fault.js';
 import { openStore } from './open-store.js';
 import { isRemovedError, recordRemoval } from './removal.js';
 import { replaceIfCorrupt } from './replace-corrupt-member.js';
+import { refuseSecondStart } from './second-start.js';
 import type { StartContext } from './start-context.js';
 import { buildServices, startServices } from './start-services.js';
 import { StartupWait } from './startup-wait.js';
@@ -60,6 +61,7 @@ export async function startMember(given: ServerConfig, dependencies: ServerDepen
   try {
     // Loading the data and waiting for peers can outlast a liveness probe's timeout, so the probe port opens first.
     await probes.listen(config.listenMetricsUrls, logger);
+    if (config.dataDir !== ':memory:') await refuseSecondStart(config, context.diskCalls);
     return await startOnDisk(config, context).catch(async (error: unknown) => {
       context.peerPort.close();
       const isConflict = error instanceof FatalError && error.reason === 'clusterConflict';

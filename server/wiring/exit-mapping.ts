@@ -10,6 +10,9 @@ import { systemErrorCode } from '../storage/files.js';
 import { CertificateError } from '../tls/credentials.js';
 import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/storage-errors.js';
 
+const LOCK_ADVICE =
+  'A running process holds the lock, which ends with that process. Never delete the LOCK file: two processes would then destroy the data';
+
 /** Wraps a startup error in a FatalError with its exit reason. If no exit reason applies, returns the error itself. */
 export function startFailure(error: unknown): unknown {
   const fatal = (reason: ExitReason, message = messageOf(error)) => new FatalError(reason, message, { cause: error });
@@ -23,7 +26,10 @@ export function startFailure(error: unknown): unknown {
   if (!(error instanceof EngineError)) return error;
   switch (error.code) {
     case 'LOCKED':
-      return fatal('dataDirLocked', `the data directory is in use by another process (${error.message})`);
+      return fatal(
+        'dataDirLocked',
+        `the data directory is in use by another process (${error.message}). ${LOCK_ADVICE}`,
+      );
     case 'UNSUPPORTED':
       return fatal('storageUnavailable');
     case 'CORRUPTION':

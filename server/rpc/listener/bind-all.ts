@@ -1,11 +1,11 @@
 /** Binds the listen URLs of a client, peer or metrics port. */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import type { AddressInfo, Server } from 'node:net';
+import { type AddressInfo, createServer, type Server } from 'node:net';
 import { type EndpointUrl, endpointUrl, ipv6AddressOf, type ListenAddress, schemeOf } from '../../lib/endpoint-url.js';
-import type { Logger } from '../../lib/logger.js';
+import { type Logger, silentLogger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
-import { listenOnSocket } from './unix-socket.js';
+import { listenOnSocket, removeStaleSocket } from './unix-socket.js';
 
 /**
  * The kernel lowers this to its own maximum, `net.core.somaxconn` on Linux. Beyond Node.js's default of 511, the kernel
@@ -54,12 +54,37 @@ export async function bindAll<S extends Server>(
     try {
       bound.push(await bindFirst(endpoint, deps));
     } catch (error) {
-      throw new ListenError(endpoint.path ?? `${endpoint.host} port ${endpoint.port}`, error);
+      throw listenError(endpoint, error);
     }
   }
   // The optional addresses come last, because another URL may name one of them.
   for (const url of bound) await bindOthers(url, deps);
   return bound.map(({ endpoint }) => endpoint);
+}
+
+/**
+ * Returns the error with which `bindAll` would reject because another listener has one of the URLs. It ignores other
+ * errors, such as a host name that does not resolve yet.
+ */
+export async function findUrlInUse(endpoints: readonly EndpointUrl[]): Promise<ListenError | undefined> {
+  for (const endpoint of endpoints) {
+    const servers: Server[] = [];
+    const create = (): Server => createServer((socket) => socket.destroy());
+    try {
+      // A script may wait for the socket file, so the check must not create it.
+      if (endpoint.path !== undefined) await removeStaleSocket(endpoint.path);
+      else if (endpoint.port !== 0)
+        await bindFirst(endpoint, { logger: silentLogger, create, onBound: (server) => servers.push(server) });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return listenError(endpoint, error);
+    }
+    for (const server of servers) await once(server.close(), 'close');
+  }
+  return undefined;
+}
+
+function listenError({ path, host, port }: EndpointUrl, cause: unknown): ListenError {
+  return new ListenError(path ?? `${host} port ${port}`, cause);
 }
 
 async function bindFirst<S extends Server>(endpoint: EndpointUrl, deps: BindDeps<S>): Promise<BoundUrl> {

@@ -20,13 +20,13 @@ export async function listenOnSocket(server: Server, path: string): Promise<void
 }
 
 /** Removes the socket file of a crashed process. Throws if the file is in use or is not a socket. */
-async function removeStaleSocket(path: string): Promise<void> {
+export async function removeStaleSocket(path: string): Promise<void> {
   const found = await lstat(path).catch(() => undefined);
   if (found === undefined) return;
   if (!found.isSocket()) throw new Error('the file exists and is not a socket');
   const probe = connect({ path });
   const failure = await once(probe, 'connect').then(
-    () => new Error('another listener is using the socket'),
+    () => Object.assign(new Error('another listener is using the socket'), { code: 'EADDRINUSE' }),
     (error: NodeJS.ErrnoException) => (error.code === 'ECONNREFUSED' ? undefined : error),
   );
   probe.destroy();

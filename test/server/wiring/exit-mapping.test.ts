@@ -21,7 +21,11 @@ test.each([
   [corrupt, 'badDataDir', `log entry 7 is corrupt. ${CORRUPTION_ADVICE}`],
   [damaged, 'badDataDir', `/data/rocksdb/000004.log is damaged. ${CORRUPTION_ADVICE}`],
   [new DataDirectoryError('FORMAT_UNKNOWN', 'it is newer'), 'badDataDir', 'it is newer'],
-  [new EngineError('LOCKED', 'rocksdb'), 'dataDirLocked', 'the data directory is in use by another process (rocksdb)'],
+  [
+    new EngineError('LOCKED', 'rocksdb'),
+    'dataDirLocked',
+    'the data directory is in use by another process (rocksdb). A running process holds the lock, which ends with that process. Never delete the LOCK file: two processes would then destroy the data',
+  ],
   [new EngineError('UNSUPPORTED', 'no binding'), 'storageUnavailable', 'no binding'],
   [new EngineError('IO', 'EIO'), 'storageWriteFailed', 'EIO'],
 ])('the startup error "%s" maps to the exit reason %s', (error, reason, message) => {

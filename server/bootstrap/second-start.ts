@@ -1,0 +1,34 @@
+/**
+ * Stops the second start of a running member before it opens the store. If the lock file was deleted, only the ports
+ * reveal the running member, and opening the store would delete that member's WAL.
+ */
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { ServerConfig } from '../config/config.js';
+import { findUrlInUse } from '../rpc/listener/bind-all.js';
+import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
+import { identityFileIn } from '../storage/data-dir/data-directory.js';
+import { readIdentity } from '../storage/data-dir/identity.js';
+import type { DiskCalls } from '../storage/disk-calls.js';
+
+/** A process that is exiting, such as a replaced etcd, gets a second to free its ports. */
+const RETRIES_MAX = 10;
+const RETRY_MS = 100;
+
+/** Rejects if a client or peer URL is in use: with EngineError LOCKED if the store is locked, or else with ListenError. */
+export async function refuseSecondStart(config: ServerConfig, diskCalls: DiskCalls): Promise<void> {
+  // Opening the data directory reports an identity that cannot be read.
+  const stored = await diskCalls.watch(readIdentity(identityFileIn(config.dataDir))).catch(() => undefined);
+  // No member runs on a new or restored directory, and its start may wait for peers long before it needs its ports.
+  if (stored?.phase !== 'ready' || stored.pendingRestore !== undefined) return;
+  const urls = [...config.listenPeerUrls, ...config.listenClientUrls, ...(config.listenClientHttpUrls ?? [])];
+  let inUse = await findUrlInUse(urls);
+  if (inUse === undefined) return;
+  const { engine } = chooseEngine(config.storageEngine, stored.engine, thisHost());
+  await createEngine(engine, join(config.dataDir, engine)).refuseLocked?.();
+  for (let retries = 0; inUse !== undefined && retries < RETRIES_MAX; retries += 1) {
+    await delay(RETRY_MS);
+    inUse = await findUrlInUse(urls);
+  }
+  if (inUse !== undefined) throw inUse;
+}
