@@ -1,6 +1,6 @@
 /** Availability checks: a missing leader, unreachable or unready members, and broken peer links. */
 import type { PeerReport } from '@quorate/client';
-import { OTHER_HISTORY, parseFinding } from '#common/member-findings.js';
+import { NO_MEMBER_YET, OTHER_HISTORY, parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
@@ -10,6 +10,8 @@ import { SILENCE_MS } from './relay.js';
 
 /** The code of the finding that lists the running members whose client URLs cannot be dialed. */
 export const UNDIALABLE = 'client-urls-unreachable';
+
+const WAITING = 'is running without its data, and waits to join';
 
 export function quorumFindings({ members }: ClusterView): readonly Finding[] {
   const leader = leaderOf(members);
@@ -32,7 +34,12 @@ function leaderless(members: readonly MemberView[]): Finding {
   const sinceMs = Math.max(0, ...reachable.map(({ report }) => report?.leaderSilenceMs ?? 0));
   const since = sinceMs === 0 ? '' : ` for ${formatDuration(sinceMs)}`;
   const votes = `${reachable.length} of ${pluralize(voters.length, 'voter')} reachable, and an election needs ${needed}`;
-  const who = absent.map(({ name, problem }) => `${name} (${problem})`).join('; ');
+  const waiting = absent.filter((member) => isWaitingToJoin(member, members));
+  const who = absent.map((one) => `${one.name} (${waiting.includes(one) ? WAITING : one.problem})`).join('; ');
+  const start =
+    waiting.length === absent.length
+      ? 'mount the data of the waiting members, and restart them'
+      : 'start the missing members';
   const [reported = ''] = reachable.flatMap(({ name, report }) => {
     const words = report?.warnings.find((warning) => parseFinding('no-leader', warning));
     return words === undefined ? [] : [`${name} reports: ${words}`];
@@ -48,7 +55,7 @@ function leaderless(members: readonly MemberView[]): Finding {
       : `no leader${since}, with ${votes}. ${reported}`.trimEnd(),
     effect: 'writes, linearizable reads and locks are blocked until a leader is elected; no committed write is lost',
     advice: isShort
-      ? `start the missing members. If their data is permanently lost, ${recoveryAdvice([...reachable, ...learning])}`
+      ? `${start}. If their data is permanently lost, ${recoveryAdvice([...reachable, ...learning])}`
       : 'an election takes a second or two; if it takes longer, check the network between the members, and their disks',
   };
 }
@@ -74,6 +81,12 @@ function lastOf({ report }: MemberView, field: 'lastTerm' | 'lastIndex'): number
   return report?.[field] ?? 0;
 }
 
+/** Whether a process at the member's peer URL has told its peers that it is no member yet. */
+function isWaitingToJoin({ id }: MemberView, members: readonly MemberView[]): boolean {
+  const peers = members.flatMap(({ report }) => report?.peers ?? []);
+  return peers.some((peer) => peer.id === id && peer.problem.includes(NO_MEMBER_YET));
+}
+
 function missing(member: MemberView, members: readonly MemberView[]): Finding {
   const { id, name, problem, isLearner } = member;
   const seen = members.flatMap(({ report, name: by }) => {
@@ -90,7 +103,7 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
   const peerText = connectedPeer === undefined ? since : `, although ${connectedPeer.by} is connected to it`;
   const spare = votersOf(members).filter(isReachable).length - quorumSize(members);
   const isExpired = /expired/i.test(problem ?? '');
-  return {
+  const finding: Finding = {
     level: 'warning',
     code: isExpired ? 'certificate-expired' : 'member-silent',
     headline: `${shortName(name)} is unreachable`,
@@ -102,6 +115,14 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
         ? `the cluster is available, and tolerates ${pluralize(spare, 'more failure')}`
         : 'the cluster is available, but loses its quorum if another voter fails',
     advice: adviceFor(id, isExpired, connectedPeer !== undefined),
+  };
+  if (!isWaitingToJoin(member, members)) return finding;
+  return {
+    ...finding,
+    code: 'member-waiting',
+    headline: `${shortName(name)} waits to join`,
+    what: `${name} ${WAITING}`,
+    advice: `its log names what it waits for. If its volume is not mounted, mount it and restart the member. If its data is lost: \`quoratectl members replace ${id}\``,
   };
 }
 
