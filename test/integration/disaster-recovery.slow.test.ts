@@ -1,0 +1,113 @@
+/** One short test of each kind of disaster recovery. The long tests in this folder cover the variants. */
+import { readdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, it, vi } from 'vitest';
+import type { RunningServer } from '../../server/host/running-server.js';
+import { restore } from '../../server/restore.js';
+import { runCtl } from '../ctl/fake-host.js';
+import { ALONE, machines, NAMES, read, write, writeUnderLock } from './machines.js';
+import { callMember, idOf, memberList, untilVoting } from './members-client.js';
+import { backUp } from './restoring.js';
+
+const POD = { joinsByItself: true };
+
+async function votersAt(server: RunningServer): Promise<readonly string[]> {
+  const { members } = await callMember(server, memberList, { linearizable: true });
+  return members.flatMap(({ name, isLearner }) => (isLearner ? [] : [name])).sort();
+}
+
+describe.concurrent('disaster recovery', () => {
+  it('members restored from one backup form one cluster with higher revisions and tokens', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    const backup = join(site.folder, 'backup.db');
+    const source = await site.start('a', ALONE);
+    await write(source, 'saved');
+    await writeFile(backup, await backUp(source));
+    const lost = await writeUnderLock(source);
+    await site.stop('a');
+    for (const name of NAMES) await site.restore(name, [site.listed], restore, backup);
+    const [a, b] = await Promise.all([site.start('a'), site.start('b'), site.start('c')]);
+    await expect.poll(() => votersAt(a)).toEqual(NAMES);
+    expect(await read(b)).toBe('saved');
+    const next = await writeUnderLock(b);
+    expect([next.revision > lost.revision, next.token > lost.token]).toEqual([true, true]);
+  });
+
+  it('a corrupt member replaces itself', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    const start = (name: 'a' | 'b' | 'c') => site.start(name, { 'storage-engine': 'classic-level' }, POD);
+    const [a, , first] = await Promise.all([start('a'), start('b'), start('c')]);
+    await write(first, 'kept');
+    const former = await idOf(a, site.urls.c);
+    await site.stop('c');
+    await read(a);
+    const engine = join(site.folder, 'c', 'classic-level');
+    for (const name of await readdir(engine)) if (name.endsWith('.log')) await rm(join(engine, name));
+    // The peers may not have noticed yet that the member is down.
+    const c = await vi.waitFor(() => start('c'), { timeout: 60_000 });
+    await untilVoting(c, a);
+    expect(await idOf(a, site.urls.c)).not.toBe(former);
+    expect(await read(c)).toBe('kept');
+  });
+
+  it('a StatefulSet that shrinks to one pod keeps its data and its quorum', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    let replicas = 3;
+    const readScale = () => Promise.resolve({ firstNumber: 0, replicas, isDeleted: false });
+    const listed = NAMES.map((name, number) => `q-${number}=${site.urls[name]}`).join();
+    const start = (name: 'a' | 'b' | 'c') =>
+      site.start(
+        name,
+        { name: `q-${NAMES.indexOf(name)}`, 'initial-cluster': listed },
+        { ...POD, leavesOnScaleDown: true, readScale },
+      );
+    const [a] = await Promise.all([start('a'), start('b'), start('c')]);
+    await write(a, 'kept');
+    replicas = 1;
+    await site.stop('b', 'c');
+    await expect.poll(() => votersAt(a)).toEqual(['q-0']);
+    expect(await read(a)).toBe('kept');
+  });
+
+  it('a cluster that has lost all disks bootstraps again with higher revisions and tokens', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    const run = async () => {
+      const [a] = await Promise.all([site.start('a', {}, POD), site.start('b', {}, POD), site.start('c', {}, POD)]);
+      const numbers = await writeUnderLock(a);
+      await site.stop(...NAMES);
+      await Promise.all(NAMES.map(site.erase));
+      return numbers;
+    };
+    const lost = await run();
+    const next = await run();
+    expect([next.revision > lost.revision, next.token > lost.token]).toEqual([true, true]);
+  });
+
+  it('a second cluster stops when a member of the first one connects', async (context) => {
+    const site = await machines(context);
+    await site.add('b', await site.start('a', ALONE));
+    await site.stop('a', 'b');
+    await site.erase('a');
+    const second = await site.start('a', ALONE);
+    await site.start('b');
+    context.expect(await second.done).toBe('clusterConflict');
+  });
+
+  it('doctor tells a member that waits to join from one that is down', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    const [a, , c] = await Promise.all([site.start('a'), site.start('b'), site.start('c')]);
+    await write(c, 'kept');
+    await site.stop('c');
+    await site.erase('c');
+    const doctor = async () => (await runCtl(['doctor', `--endpoints=${a.clientUrls[0]}`, '--timeout=60s'])).output;
+    site.start('c').catch(() => undefined);
+    await expect.poll(doctor).toMatch(/warning: c is running without its data, and waits to join[^]*members replace/);
+    await site.stop('c');
+    await expect.poll(doctor).toContain('warning: c is unreachable');
+  });
+});
