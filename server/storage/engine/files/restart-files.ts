@@ -45,10 +45,15 @@ export class RestartFiles {
   }
 
   /** Whether the engine can read all tables and create files. A compaction that cannot do so ends the member. */
-  async canCompact(manifest: Manifest): Promise<boolean> {
+  async canCompact(readManifest: () => Promise<Manifest | undefined>): Promise<boolean> {
     try {
+      const manifest = await readManifest();
+      if (manifest === undefined) return false;
       const shortTables = await this.#findShortTables(manifest, await this.#folder.names());
-      return shortTables.size === 0 && (await this.#findLostWriteAccess()) === undefined;
+      // A running compaction may have deleted a table, which it first removes from the manifest.
+      const { tables } = (await readManifest()) ?? manifest;
+      if ([...shortTables.keys()].some((number) => tables.has(number))) return false;
+      return (await this.#findLostWriteAccess()) === undefined;
     } catch {
       return false;
     }
