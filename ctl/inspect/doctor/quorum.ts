@@ -81,7 +81,7 @@ function lastOf({ report }: MemberView, field: 'lastTerm' | 'lastIndex'): number
   return report?.[field] ?? 0;
 }
 
-/** Whether a process at the member's peer URL has told its peers that it is no member yet. */
+/** Whether a process at the member's peer URL refuses its peers because it is not a member yet. */
 function isWaitingToJoin({ id }: MemberView, members: readonly MemberView[]): boolean {
   const peers = members.flatMap(({ report }) => report?.peers ?? []);
   return peers.some((peer) => peer.id === id && peer.problem.includes(NO_MEMBER_YET));

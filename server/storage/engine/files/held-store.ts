@@ -1,4 +1,4 @@
-/** Tells whether the directory, the lock file and the manifest at an open engine's path are still that engine's own. */
+/** Checks whether the directory, the lock file and the manifest at an open engine's path are still that engine's own. */
 import { join } from 'node:path';
 import type { EngineFolder } from './engine-folder.js';
 import { HeldPath } from './held-path.js';
@@ -23,8 +23,7 @@ export class HeldStore {
   /** Call it when the engine has just been opened. */
   open(): void {
     this.#directory = new HeldPath(this.#folder.path);
-    // On Windows, the engine's handle excludes all others, and also prevents the deletion of the file.
-    if (process.platform !== 'win32') this.#lock = new HeldPath(join(this.#folder.path, 'LOCK'));
+    this.#lock = tryToHold(join(this.#folder.path, 'LOCK'));
     this.#holdCurrentManifest();
   }
 
@@ -66,9 +65,18 @@ export class HeldStore {
 
   #holdCurrentManifest(): void {
     const current = this.#folder.currentManifestSync();
-    if (current === undefined) return;
-    const file = new HeldPath(current.path);
+    const file = current && tryToHold(current.path);
+    if (current === undefined || file === undefined) return;
     this.#manifest?.file.close();
     this.#manifest = { number: current.number, file };
+  }
+}
+
+/** On Windows, the engine's handle can exclude all others. It then also prevents the deletion of the file. */
+function tryToHold(path: string): HeldPath | undefined {
+  try {
+    return new HeldPath(path);
+  } catch {
+    return undefined;
   }
 }
