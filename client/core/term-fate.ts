@@ -1,4 +1,4 @@
-/** Decides how `lead` goes on when the callback of a term has ended. `Election` finds the facts and performs the effects. */
+/** Decides how `lead` continues when the callback of a term has ended. `Election` finds the facts and performs the effects. */
 import type { ErrorFate } from './work-fate.js';
 
 /** The facts at the end of the callback. */

@@ -27,7 +27,7 @@ interface Handle {
   readonly duration: LockDuration;
 }
 
-/** A duration that a request in flight has asked for. The cluster applies the client's later requests after it. */
+/** The duration of a request in flight. The cluster applies the client's later requests after it. */
 export interface RequestedDuration {
   /** The validity if the request succeeds. Each later extension or release of this client can shorten it. */
   validity: Validity;

@@ -45,7 +45,7 @@ export interface CallbackReport {
 
 /** The minimum time between two requests of a client, and the timeout of a request. */
 export const REPORT_INTERVAL_MS = 3_000;
-/** So many requests per interval may report a returned term at once. Its process often exits next. */
+/** The most requests per interval that report a returned term at once, because its process often exits next. */
 export const EARLY_REQUESTS_MAX = 4;
 /** The interval at which a lasting condition is reported again. */
 const REPEAT_MS = 60_000;

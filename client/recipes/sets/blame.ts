@@ -37,7 +37,7 @@ class Probation {
   }
 }
 
-/** What a worker knows about itself and the others. */
+/** A worker's view of itself and the other workers. */
 export interface Standing {
   /** The number of healthy items that it owns. */
   readonly owned: number;

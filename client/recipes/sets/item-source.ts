@@ -1,4 +1,4 @@
-/** What a partition set and a work set each supply to the workers that share their items. */
+/** The settings and items that a partition set or work set supplies to the workers that share their items. */
 import type { WorkerRecord } from '#common/recipes/sets.js';
 import type { CallbackTrace } from '../runtime/callback-trace.js';
 import type { CallbackReport } from '../runtime/work-reports.js';

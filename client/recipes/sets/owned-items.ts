@@ -15,7 +15,7 @@ export class OwnedItems {
   readonly runs = new Map<string, ItemRun>();
   readonly #host: RunHost;
   readonly #board: SetBoard;
-  /** The runs whose function has been asked to return, or has ended without its key being released yet. */
+  /** The runs whose function has been signaled to return, or has ended without its key being released yet. */
   readonly #leaving = new Set<ItemRun>();
   /** The runs among `#leaving` that start again on this worker. */
   readonly #restarting = new WeakSet<ItemRun>();

@@ -23,7 +23,7 @@ import { isReserving, WorkerHistory } from './worker-history.js';
 /** How often a worker that is blamed, or has hung callbacks, checks whether that has ended. */
 const BLAME_CHECK_MS = 1_000;
 
-/** What outlasts the leases of one call of `run`. */
+/** The state that outlasts the leases of one call of `run`. */
 interface SetCall {
   readonly spec: SetSpec;
   readonly history: WorkerHistory;

@@ -1,6 +1,6 @@
 /**
  * Derives the runs that have ended with the expiry of their holder's lease, which no client can report. A client that
- * was only cut off by an outage revokes its lost lease when it returns, and its expiry is then taken back.
+ * was only cut off by an outage revokes its lost lease when it returns, and its expiry then no longer counts.
  */
 import { layoutPattern } from '#common/recipes/layouts.js';
 import { decodeFailure, decodeWorker, FAILURES, OWNERS, WORKERS } from '#common/recipes/sets.js';

@@ -52,7 +52,7 @@ export class FailingWork {
   readonly #state: () => PieceState;
   /** The elections and sets. */
   readonly #groups = new NamedRecords<Group>();
-  /** Counted anew by each `observe`. */
+  /** The number of records in all groups. Each `observe` recounts them. */
   #recordCount = 0;
 
   constructor(state: () => PieceState) {
