@@ -66,6 +66,9 @@ services drain api a1
 partitions list
 partitions show mail
 partitions release mail 0
+work-sets list
+work-sets show connectors
+work-sets release connectors old1
 queues list
 queues show mail
 queues find mail a1
@@ -137,6 +140,7 @@ async function storeObjects(client: Client, voter: RunningServer): Promise<Recor
   await fixtures.storeSchedules(client);
   await fixtures.storeServices(client);
   await fixtures.storePartitions(client);
+  await fixtures.storeWorkSet(client);
   await fixtures.storeQueues(client);
   await fixtures.startFeeds(client, voter);
   await fixtures.begunTerm(client);
