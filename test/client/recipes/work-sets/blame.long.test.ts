@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { isLive } from '../../../../client/index.js';
 import { HUNG_ITEMS_MAX } from '../../../../client/recipes/sets/hung-callbacks.js';
+import { isNightly } from '../../../harness/seed.js';
 import { FAULTS, startFleet } from './fleet.js';
 import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, MINUTE, type Shape } from './table.js';
 
@@ -28,8 +29,13 @@ const KINDS = [
   { noun: 'partitions', fault: 'block' },
 ] as const;
 
-describe.each(KINDS)('$noun with the fault $fault', ({ noun, fault }) => {
-  describe.each(Object.keys(SHAPES))('and %s', (name) => {
+/** The nightly run has every combination. Otherwise the kinds take turns. */
+const shapesOf = (kind: (typeof KINDS)[number]): readonly string[] =>
+  Object.keys(SHAPES).filter((_, place) => isNightly || KINDS[(place + 1) % KINDS.length] === kind);
+
+describe.each(KINDS)('$noun with the fault $fault', (kind) => {
+  const { noun, fault } = kind;
+  describe.each(shapesOf(kind))('and %s', (name) => {
     const isPartitions = noun === 'partitions';
     const shape = { count: 32, ageMs: 11 * MINUTE, isPartitions, ...SHAPES[name] };
     it('one broken item', () => checkBrokenItem(shape, fault));
