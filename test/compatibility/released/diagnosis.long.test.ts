@@ -79,8 +79,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('diagnosis with members
         for (let term = 0; term < 3; term += 1)
           await expect(client.election(member.name).lead(fail)).rejects.toThrow('disk full');
         await client.kv.put('after', '');
-        if (member === upgraded)
-          await expect.poll(() => ctl(upgraded, 'elections ls -o raw')).toBe(`${upgraded.name}\n`);
+        if (member === upgraded) await expect.poll(() => ctl(upgraded, 'elections ls')).toContain('disk full');
         await client.close();
       }
       expect(logged.filter((message) => /report|UNIMPLEMENTED/i.test(message))).toEqual([]);
