@@ -52,7 +52,7 @@ export interface ItemFailure {
   readonly client: string;
   /** The leases of the workers on which the item has failed. The last one is the newest. */
   readonly tried: readonly string[];
-  /** The delay before the next run, without its jitter. */
+  /** The delay before the next run, on whichever worker it starts. */
   readonly backoffMs: number;
   /** The longest time that the fault has taken to end a run. */
   readonly longestMs: number;

@@ -23,12 +23,12 @@ export class RestartBackoff {
 const JITTER = 1 / 2;
 export const JITTERED_MS_MAX: number = DELAY_MS_MAX;
 
-/** Returns the delay after a run of `ranMs`, without its jitter. The previous delay was `lastMs`, or 0 if there was none. */
-export function nextJitteredBase(lastMs: number, ranMs: number): number {
-  if (ranMs >= DELAY_MS_MAX) return DELAY_MS_MIN;
-  return Math.max(DELAY_MS_MIN, Math.min(2 * lastMs, DELAY_MS_MAX / (1 + JITTER)));
-}
-
-export function jittered(baseMs: number, random: Random): number {
-  return Math.min(baseMs + random.below(Math.floor(baseMs * JITTER) + 1), DELAY_MS_MAX);
+/**
+ * Returns the same delays with jitter, after `failures` failed runs in a row of which the last has taken `ranMs`. That run
+ * counts toward the maximum, so that work which hangs until a timeout notices a repair as soon as work that fails at once.
+ */
+export function jitteredDelayMs(failures: number, ranMs: number, random: Random): number {
+  const longestMs = (DELAY_MS_MAX - ranMs) / (1 + JITTER);
+  const baseMs = Math.floor(Math.max(DELAY_MS_MIN, Math.min(DELAY_MS_MIN * 2 ** (failures - 1), longestMs)));
+  return baseMs + random.below(Math.floor(baseMs * JITTER) + 1);
 }

@@ -3,39 +3,12 @@
  * failed here. An item that fails on the next worker too is no evidence, so a broken item or database blames no worker for long.
  */
 import { SERIES_GAP_MS } from '#common/work-outcomes.js';
+import { Probation, STALL_PROBATION_MS } from './probation.js';
 import { outlastMs } from './recovery.js';
 import type { Entry } from './set-board.js';
 
 /** The wait before a trial. Its maximum, a trial and the handovers together stay below half an hour. */
 const PROBATION_MS = { min: 30_000, max: 480_000 } as const;
-/** The wait of a worker beside workers of 0.9.0 or older, which know no trial. */
-const STALL_PROBATION_MS = { min: 30_000, max: 1_800_000 } as const;
-/** A probation starts at its minimum again if the previous one ended this long ago. */
-const FORGOTTEN_MS = 1_800_000;
-
-/** A period that doubles when it starts again after its end. */
-class Probation {
-  readonly #range: { readonly min: number; readonly max: number };
-  #ms: number;
-  #endsAt: number | undefined;
-
-  constructor(range: { readonly min: number; readonly max: number }) {
-    this.#range = range;
-    this.#ms = range.min;
-  }
-
-  start(now: number): void {
-    const { min, max } = this.#range;
-    const endedMs = this.#endsAt === undefined ? 0 : now - this.#endsAt;
-    if (endedMs > FORGOTTEN_MS) this.#ms = min;
-    else if (endedMs > 0) this.#ms = Math.min(2 * this.#ms, max);
-    this.#endsAt = now + this.#ms;
-  }
-
-  isRunning(now: number): boolean {
-    return this.#endsAt !== undefined && now < this.#endsAt;
-  }
-}
 
 /** A worker's view of itself and the other workers. */
 export interface Standing {

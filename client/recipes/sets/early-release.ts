@@ -1,11 +1,11 @@
 /** Releases the items of a stopping worker as their callbacks return, so that a slow callback holds up only its own item. */
-import { cmp, del } from '../../api/txn.js';
+import { del } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause } from '../../calls/waiting.js';
-import { revision } from '../../core/ids.js';
 import { BATCH_OPS, type Worker } from '../runtime/worker.js';
 import type { ItemRun } from './item-run.js';
-import { ownerKey, workerKey } from './set-writer.js';
+import { ownerKey, workerKey } from './set-keys.js';
+import { isStillOwned } from './set-writer.js';
 
 /** If all callbacks return within this time, the revocation of the lease releases their items in one write. */
 const TOGETHER_MS = 250;
@@ -29,10 +29,9 @@ export async function releaseEarly(
   }
   // Each item has its own transaction, because an operator may have released one.
   const release = (run: ItemRun): Promise<unknown> => {
-    const key = ownerKey(prefix, run.id);
-    const isOwned = cmp(key).modRevision.equals(revision(run.assignment.token));
     run.end('the worker has stopped');
-    return worker.commit(deps.txn().if(isOwned).then(del(key)), signal);
+    const txn = deps.txn().if(isStillOwned(prefix, run));
+    return worker.commit(txn.then(del(ownerKey(prefix, run.id))), signal);
   };
 
   await pause(deps.clock, TOGETHER_MS, signal);

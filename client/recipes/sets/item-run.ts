@@ -1,6 +1,6 @@
 /** One ownership of an item. It calls the application's function, and again after each error. */
 import { shortClientName } from '#common/client-name.js';
-import { type ItemFailure, OWNERS, TRIED_MAX } from '#common/recipes/sets.js';
+import { type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
 import { OUTCOME_TEXT_LENGTH_MAX, SERIES_GAP_MS } from '#common/work-outcomes.js';
 import { pause } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
@@ -9,7 +9,7 @@ import { messageOf } from '../../core/quorate-error.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import type { Timer } from '../../lib/clock.js';
 import { logLateError } from '../runtime/late-errors.js';
-import { jittered, JITTERED_MS_MAX, nextJitteredBase } from '../runtime/restart-backoff.js';
+import { JITTERED_MS_MAX, jitteredDelayMs } from '../runtime/restart-backoff.js';
 import { runWork, type Thrown, type Work, type WorkEnd } from '../runtime/runner.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { runWatched, stopWatching, type Watched } from '../runtime/watchdog.js';
@@ -21,6 +21,7 @@ import type { HungCallbacks } from './hung-callbacks.js';
 import type { ItemNames, ItemSource, SetSpec } from './item-source.js';
 import { faultMsOf, recoveryMsOf } from './recovery.js';
 import type { StoredFailure } from './set-board.js';
+import { ownerKey } from './set-keys.js';
 
 export interface RunHost {
   readonly worker: Worker;
@@ -89,14 +90,14 @@ export class ItemRun {
   #assign(token: number): Assignment {
     const { worker, spec } = this.#host;
     const onGone = (): void => this.end(`the ${spec.noun} was released`);
-    return new Assignment(spec.prefix + OWNERS + this.id, token, worker, onGone);
+    return new Assignment(ownerKey(spec.prefix, this.id), token, worker, onGone);
   }
 
   async #run(inherited: StoredFailure | undefined, abandon: () => void): Promise<void> {
     const { worker, spec, source } = this.#host;
-    const { clock, random, logger } = worker.deps;
+    const { clock, logger } = worker.deps;
     if (inherited !== undefined && inherited.backoffMs > 0)
-      await this.#wait(inherited.seenAt + jittered(inherited.backoffMs, random) - clock.now());
+      await this.#wait(inherited.seenAt + Math.min(inherited.backoffMs, JITTERED_MS_MAX) - clock.now());
     for (let errors = 1; this.#mayStart; errors += 1) {
       const { assignment } = this;
       const prepared = source.prepare(this.id, assignment);
@@ -197,12 +198,11 @@ export class ItemRun {
     const quickMs = spec.noun === 'partition' ? backoffMs(errors, random) : undefined;
     const isExcused = fate === 'excused';
     this.#excuses = durationMs < SERIES_GAP_MS ? this.#excuses + Number(isExcused) : 0;
-    if (isExcused || causes.includes('outage')) return quickMs ?? jittered(nextJitteredBase(0, 0), random);
+    if (isExcused || causes.includes('outage')) return quickMs ?? jitteredDelayMs(1, durationMs, random);
     if (spec.noun === 'item') this.#fail('error', error, durationMs);
     else this.#countHere(durationMs);
-    const delayMs = quickMs ?? jittered(this.failure?.backoffMs ?? 0, random);
-    // Another worker may start the next run of an item, and draws its own jitter.
-    this.#report('failed', { count: this.failuresHere, durationMs, delayMs: quickMs ?? this.#longestDelayMs, error });
+    const delayMs = quickMs ?? this.failure?.backoffMs ?? 0;
+    this.#report('failed', { count: this.failuresHere, durationMs, delayMs, error });
     return delayMs;
   }
 
@@ -213,7 +213,7 @@ export class ItemRun {
   #fail(kind: ItemFailure['kind'], error: unknown, durationMs: number): void {
     const { worker, spec, blame } = this.#host;
     const { lease, deps } = worker;
-    const { failures = 0, tried = [], backoffMs: lastMs = 0, longestMs = 0 } = this.failure ?? {};
+    const { failures = 0, tried = [], longestMs = 0 } = this.failure ?? {};
     const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
     const hasBackoff = spec.noun === 'item' && kind !== 'invalid';
     const isStall = kind === 'stall';
@@ -225,16 +225,12 @@ export class ItemRun {
       error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
       client: shortClientName(deps.instance),
       tried: [...others, lease.id].slice(-TRIED_MAX),
-      backoffMs: hasBackoff ? nextJitteredBase(lastMs, durationMs) : 0,
+      backoffMs: hasBackoff ? jitteredDelayMs(failures + 1, durationMs, deps.random) : 0,
       // The first failed run may have worked for most of its duration.
       longestMs: failures > 1 ? Math.max(longestMs, ms) : ms,
     };
     blame.failed(this.id, { failures: failures + 1, ms, isStall }, deps.clock.now());
     this.#host.onChange(this.id);
-  }
-
-  get #longestDelayMs(): number {
-    return Math.min(JITTERED_MS_MAX, 2 * (this.failure?.backoffMs ?? 0));
   }
 
   /** A stalled item has a new owner at once, which waits for the backoff. A partition may wait for `rebalanceDelay`. */

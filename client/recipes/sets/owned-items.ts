@@ -1,6 +1,7 @@
 /** The items of one worker. It starts and ends their runs as the board changes, and lists the writes that they need. */
 import type { ItemFailure } from '#common/recipes/sets.js';
 import { waitAtMost } from '../../calls/waiting.js';
+import { messageOf } from '../../core/quorate-error.js';
 import { BATCH_OPS } from '../runtime/worker.js';
 import { releaseEarly } from './early-release.js';
 import { ItemRun, type RunHost } from './item-run.js';
@@ -140,7 +141,10 @@ export class OwnedItems {
     const drained = new AbortController();
     // Partitions move together, as they do from workers of earlier releases.
     if (spec.noun === 'item' && worker.stopSignal.aborted)
-      releaseEarly(worker, spec.prefix, runs, drained.signal).catch(() => undefined);
+      releaseEarly(worker, spec.prefix, runs, drained.signal).catch((error: unknown) => {
+        if (!drained.signal.aborted)
+          worker.warn(`its items move only when all have stopped: ${messageOf(error)}`, error);
+      });
     await worker.drain(
       spec.stopTimeout,
       runs.map(({ running }) => running),

@@ -7,8 +7,9 @@ const NOTICE_MS = 60_000;
 const MARGIN = 1.2;
 
 /**
- * Returns how long a fault has taken to end a run of `durationMs`. Only a retry measures that, because another run may have
- * started long before the fault. `stallMs` is the `progressTimeout` if the run has stalled, and otherwise 0.
+ * Estimates the time from the start of a fault to the failure of a run that has lasted `durationMs`. A retry has met the fault
+ * at its start, so its whole duration counts. Any other run may have worked for hours first, so at most `NOTICE_MS` plus
+ * `stallMs` count. `stallMs` is the `progressTimeout` if the run has stalled, and otherwise 0.
  */
 export function faultMsOf(durationMs: number, isRetry: boolean, stallMs: number): number {
   const isMeasured = isRetry && durationMs < SERIES_GAP_MS;

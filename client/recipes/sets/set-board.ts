@@ -13,6 +13,7 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { Workers } from './expected-workers.js';
 import { FreeItems } from './free-items.js';
 import type { ItemSource, SetSpec } from './item-source.js';
+import { failureKey, ownerKey } from './set-keys.js';
 
 export interface StoredFailure extends ItemFailure {
   readonly lease: LeaseId | undefined;
@@ -172,7 +173,7 @@ export class SetBoard {
   #readItem(id: string, keys: ReadonlyMap<string, KeyValue>, exists: boolean, now: number): Entry {
     const { prefix, noun } = this.#spec;
     const before = this.entry(id);
-    const owner = keys.get(prefix + OWNERS + id);
+    const owner = keys.get(ownerKey(prefix, id));
     const failure = this.tracksFailures ? this.#readFailure(id, keys, exists, now) : undefined;
     if (failure?.isOrphan !== true) this.#orphans.delete(id);
     else if (!this.#orphans.has(id)) this.#orphans.set(id, now + ORPHAN_MS);
@@ -192,7 +193,7 @@ export class SetBoard {
     exists: boolean,
     now: number,
   ): StoredFailure | undefined {
-    const kv = keys.get(this.#spec.prefix + FAILURES + id);
+    const kv = keys.get(failureKey(this.#spec.prefix, id));
     const before = this.entry(id).failure;
     if (kv === undefined) {
       const isForgotten = (this.#orphans.get(id) ?? Infinity) <= now;

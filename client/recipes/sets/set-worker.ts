@@ -2,7 +2,7 @@
  * Shares the items of a partition set or work set among workers. There is no coordinator: each worker follows the set's keys,
  * which are on the workers' leases, and releases or claims items until it has its share.
  */
-import { encodeWorker, OWNERS, type WorkerRecord } from '#common/recipes/sets.js';
+import { encodeWorker, type WorkerRecord } from '#common/recipes/sets.js';
 import { traceWork } from '../../api/tracing.js';
 import { del, put } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -17,7 +17,8 @@ import { HungCallbacks } from './hung-callbacks.js';
 import type { ItemSource, SetSpec } from './item-source.js';
 import { OwnedItems } from './owned-items.js';
 import { SetBoard } from './set-board.js';
-import { SetWriter, workerKey } from './set-writer.js';
+import { ownerKey, workerKey } from './set-keys.js';
+import { SetWriter } from './set-writer.js';
 import { isReserving, WorkerHistory } from './worker-history.js';
 
 /** How often a worker that is blamed, or has hung callbacks, checks whether that has ended. */
@@ -204,7 +205,7 @@ class SetWorker {
       const { revision } = this.#copy;
       this.#departures ??= new Departures(this.#worker, {
         prefix: spec.prefix,
-        ownerKeys: board.ids().map((id) => spec.prefix + OWNERS + id),
+        ownerKeys: board.ids().map((id) => ownerKey(spec.prefix, id)),
         // A restored cluster can be behind the revision that the worker saw last.
         after: Math.min(history.revision ?? revision, revision),
         onChange: () => this.#changes.notify(),

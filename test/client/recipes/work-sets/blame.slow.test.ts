@@ -38,6 +38,31 @@ describe('partitions', () => {
     checkDeploy({ count: 302, isPartitions: true }, 'hang', false));
   it('stay with healthy workers beside one on which all block', () =>
     checkBrokenWorkers({ count: 12, isPartitions: true }, 'block'));
+
+  /** The first partition of the worker `a` hangs there, and works elsewhere. */
+  async function startWithStall() {
+    const fleet = await startFleet(12, { isPartitions: true });
+    await fleet.startsIn(11 * MINUTE);
+    const [key] = fleet.keysOf('a');
+    fleet.world.faultOf = (one, worker) => one === key && worker === 'a' && 'hang';
+    return fleet;
+  }
+
+  it('have even shares again within three minutes of a single stall', async () => {
+    const { world, startsIn, shares } = await startWithStall();
+    await startsIn(30_000);
+    expect(shares()).toEqual([3, 4, 5]);
+    world.faultOf = () => false;
+    await startsIn(150_000);
+    expect(shares()).toEqual([4, 4, 4]);
+  });
+
+  it('return less and less often to a worker on which they stall', async () => {
+    const { startsIn } = await startWithStall();
+    await startsIn(70 * MINUTE);
+    const returns = (await startsIn(60 * MINUTE)).filter(({ worker }) => worker === 'a');
+    expect(returns.length).toBeLessThanOrEqual(2);
+  });
 });
 
 describe('a work set', () => {
@@ -47,6 +72,13 @@ describe('a work set', () => {
     world.faultOf = (one, worker) => one === key && worker === 'a' && 'throw';
     await startsIn(30_000);
     expect([await startsIn(10 * MINUTE), working.size]).toEqual([[], 30]);
+  });
+
+  it('counts the time for which an item has hung toward its longest backoff', async () => {
+    const { world, startsIn } = await startFleet(6);
+    world.faultOf = (key) => key === 't1' && 'hang';
+    const times = (await startsIn(10 * MINUTE)).map(({ at }) => at);
+    expect(Math.max(...times.slice(1).map((at, index) => at - (times[index] ?? 0)))).toBeLessThan(31_000);
   });
 
   it('gives a new worker its share of the healthy items beside broken ones', async () => {

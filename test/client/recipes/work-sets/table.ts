@@ -116,11 +116,9 @@ export async function checkDatabaseOutage(shape: Shape, fault: Fault, ms: number
   // A hung callback notices the repair only by its stall.
   const hangsMs = fault === 'throw' ? 0 : (shape.progressTimeout ?? PROGRESS_TIMEOUT);
   const crashMs = shape.event === 'crash' && ms < MINUTE ? (shape.rebalanceDelay ?? 0) : 0;
-  const worked = keysIn(await startsIn(Math.max(45_000, hangsMs + 31_000) + crashMs));
+  const worked = keysIn(await startsIn(Math.max(45_000, hangsMs + 3_000) + crashMs));
   expect(new Set([...worked, ...working.keys()]).size).toBe(shape.count);
-  // If only a few items have noticed the outage, each can stay with its new worker for half an hour.
-  const minutes = shape.noticeMsOf === undefined ? 10 : 35;
-  for (let minute = 0; minute < minutes && !fleet.isEven(); minute += 1) await cluster.advance(MINUTE);
+  for (let minute = 0; minute < 10 && !fleet.isEven(); minute += 1) await cluster.advance(MINUTE);
   expect([shares(), fleet.notLive(), world.overlaps]).toEqual([fleet.evenShares, [], 0]);
 }
 
