@@ -294,6 +294,11 @@ export class Lease implements AsyncDisposable {
     this.end(this.isDisconnected ? NOT_RECONNECTED : 'it was not renewed in time, or the cluster has removed it');
   }
 
+  /** @internal @hidden Whether the lease was lost to an outage or another client, and not behind a blocked event loop. */
+  get wasCutOff(): boolean {
+    return this.#loss !== undefined && !this.#hasExpiredConnected;
+  }
+
   /** @internal @hidden Makes `giveUp` wait until finished work is recorded. Call the returned function once, afterward. */
   postponeRevocation(): () => void {
     this.#unrecorded += 1;

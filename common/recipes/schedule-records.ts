@@ -35,11 +35,15 @@ export interface RunRecord {
   readonly pending?: number;
   /** The name of the instance that claimed the run, for display. */
   readonly by: string;
+  /** When that instance joined the schedule, in epoch milliseconds. Clients before 0.10.0 omit it. */
+  readonly joinedAt?: number;
   readonly startedAt?: number;
   readonly endedAt?: number;
   readonly token?: number;
   /** The first line of the job's error. */
   readonly error?: string;
+  /** Set if a stop, a forced release or an outage has made the run fail, and not its job. */
+  readonly wasInterrupted?: true;
 }
 
 /** The options in a schedule's `spec` key that members read. Only the SDK can validate the others. */
@@ -66,16 +70,20 @@ export function lastFrom(text: string): Last | undefined {
 }
 
 export function runFrom(text: string): RunRecord | undefined {
-  const { state, attempt, pending, claim, by, startedAt, endedAt, token, error } = parseJsonObject(text);
+  const fields = parseJsonObject(text);
+  const { state, attempt, pending, claim, by, joinedAt, startedAt, endedAt, token, error, wasInterrupted } = fields;
   if (!STATES.has(state) || !Number.isSafeInteger(attempt)) return undefined;
   // Any client with write permission can store a record, so fields of the wrong type are dropped.
-  const numbers = Object.entries({ pending, startedAt, endedAt, token }).filter(([, value]) => Number.isFinite(value));
+  const numbers = Object.entries({ pending, joinedAt, startedAt, endedAt, token }).filter(([, value]) =>
+    Number.isFinite(value),
+  );
   return {
     ...({ state, attempt } as Pick<RunRecord, 'state' | 'attempt'>),
     claim: typeof claim === 'string' ? claim : '',
     by: typeof by === 'string' ? by : '',
     ...Object.fromEntries(numbers),
     ...(typeof error === 'string' && { error }),
+    ...(wasInterrupted === true && { wasInterrupted }),
   };
 }
 

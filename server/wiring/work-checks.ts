@@ -50,5 +50,5 @@ export function createWorkChecks(
     onFailing: (items) => diagnosis.itemsFailing(items),
   });
   const remembered = () => [...blockedLocks.problems(), ...outcomes.problems(), ...workSets.problems()];
-  return { work: new WorkMonitor({ node, recipes, times, clock, itemId, remembered }), outcomes, workSets };
+  return { work: new WorkMonitor({ node, recipes, times, clock, itemId, expiries, remembered }), outcomes, workSets };
 }

@@ -27,9 +27,11 @@ export interface ClaimArgs {
   readonly after: string | undefined;
   /** The next scheduled time, stored only for display. */
   readonly next: number | undefined;
+  /** When this instance joined the schedule, in epoch milliseconds. */
+  readonly joinedAt: number;
 }
 
-export type RunEnd = Pick<RunRecord, 'state' | 'pending' | 'startedAt' | 'endedAt' | 'token' | 'error'>;
+export type RunEnd = Omit<RunRecord, 'claim' | 'attempt' | 'by' | 'joinedAt'>;
 
 const ID_WORDS = 4;
 /** Range deletes when a run ends. Returning runs can take 100 more of the transaction's 128 operations. */
@@ -101,7 +103,9 @@ export class Claim {
   ): Promise<void> {
     const { keys } = this.#args;
     const run = keys.runAt(attempt.slot);
-    const old = (await this.#expiredRuns(run, keep, signal)).map((range) => del(range));
+    // The runs that a long run displaces must not push out the earlier ones, with which members compare its duration.
+    const expired = end.state === 'overlapped' ? [] : await this.#expiredRuns(run, keep, signal);
+    const old = expired.map((range) => del(range));
     const ops = [put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old];
     const { ok } = await this.#commit(
       this.#owns([attempt, ...unstarted]),
@@ -152,7 +156,8 @@ export class Claim {
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {
-    return JSON.stringify({ claim: this.id, attempt, by: this.#args.deps.instance, ...end } satisfies RunRecord);
+    const { deps, joinedAt } = this.#args;
+    return JSON.stringify({ claim: this.id, attempt, by: deps.instance, joinedAt, ...end } satisfies RunRecord);
   }
 
   async #commit(

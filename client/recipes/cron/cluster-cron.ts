@@ -79,6 +79,7 @@ export class ClusterCron implements AsyncDisposable {
   readonly #onClosed: () => void;
   readonly #keys: ScheduleKeys;
   readonly #time: TrustedTime;
+  readonly #joinedAt: number;
   readonly #jobs: StartedJobs;
   readonly #runs = new Set<Promise<void>>();
   readonly #closing = new AbortController();
@@ -102,6 +103,7 @@ export class ClusterCron implements AsyncDisposable {
     this.#onClosed = onClosed;
     this.#keys = ScheduleKeys.of(name);
     this.#time = new TrustedTime(deps);
+    this.#joinedAt = deps.clock.wallTime();
     const { logger } = deps;
     // Put all arguments into the message, because some loggers drop the extra ones.
     const logError = (...parts: readonly unknown[]): void =>
@@ -232,6 +234,7 @@ export class ClusterCron implements AsyncDisposable {
         slot,
         ...claim,
         next: undefined,
+        joinedAt: this.#joinedAt,
         now: () => this.#time.now(),
         isInTime: (_attempt, waitedMs = 0) => {
           const lateMs = this.#time.now() - slot;

@@ -170,14 +170,14 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
     if (signal.aborted && isInTime(attempt)) throw canceled(signal);
     return { state: 'missed' };
   }
-  if (run.fate !== 'done') {
-    grant.noteFailure(run.error);
-    warn(args, attempt, 'the job failed', run.error);
-    return { ...ended('failed'), error: firstLine(run.error) };
-  }
-  const end = ended('succeeded');
-  if (grant.state !== 'lost') return end;
-  return { ...end, state: 'failed', error: 'GRANT_LOST: another instance may have run it meanwhile' };
+  if (run.fate === 'done' && grant.state !== 'lost') return ended('succeeded');
+  const isOutage = grant.heldOn.wasCutOff || (run.fate !== 'done' && run.causes.includes('outage'));
+  const wasInterrupted = signal.aborted || grant.wasRemoved || isOutage;
+  const failed: RunEnd = { ...ended('failed'), ...(wasInterrupted && { wasInterrupted }) };
+  if (run.fate === 'done') return { ...failed, error: 'GRANT_LOST: another instance may have run it meanwhile' };
+  grant.noteFailure(run.error);
+  warn(args, attempt, 'the job failed', run.error);
+  return { ...failed, error: firstLine(run.error) };
 }
 
 /** Settles like the job, but rejects with GRANT_LOST after a stall, or once a stopped job that has a `stopTimeout` loses its lock. */

@@ -64,6 +64,7 @@ export class Schedule implements AsyncDisposable {
   readonly #args: ScheduleArgs;
   readonly #keys: ScheduleKeys;
   readonly #time: TrustedTime;
+  readonly #joinedAt: number;
   #mirror = new RangeMirror();
   readonly #changes: ChangeSignal;
   readonly #closing = new AbortController();
@@ -87,6 +88,7 @@ export class Schedule implements AsyncDisposable {
     this.#args = args;
     this.#keys = ScheduleKeys.of(args.name);
     this.#time = new TrustedTime(args.deps);
+    this.#joinedAt = args.deps.clock.wallTime();
     this.#changes = new ChangeSignal(args.deps.clock);
     this.#claim = randomId(args.deps.random, 2);
     const withdraw = callbackObservers.get(args.deps.logger)?.expects(ownerOf(args.name), this.#msUntilFirstRun());
@@ -257,6 +259,7 @@ export class Schedule implements AsyncDisposable {
       conditions: [cmp(this.#keys.spec).modRevision.equals(spec.revision), ...this.#retryConditions(retries)],
       after: retries.length > 0 ? last : undefined,
       next: calendar.next(slot),
+      joinedAt: this.#joinedAt,
     };
     const { signal } = this.#closing;
     if (step.kind === 'miss') return new Claim(claim).miss(signal);

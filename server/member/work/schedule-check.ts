@@ -1,9 +1,10 @@
 /** Checks a cron schedule for runs that keep failing, hang or are overdue. */
-import { ROOT, ScheduleKeys, unescapeScheduleName } from '#common/recipes/schedule-keys.js';
-import { lastFrom, runFrom, timingFrom } from '#common/recipes/schedule-records.js';
+import { ROOT, ScheduleKeys, slotOfKey, unescapeScheduleName } from '#common/recipes/schedule-keys.js';
+import { lastFrom, runFrom, type RunRecord, timingFrom } from '#common/recipes/schedule-records.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { RecipeObject } from '../recipe-index.js';
+import type { ExpiredRuns } from './expired-runs.js';
 import { keysUnder, type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.js';
 
 /** A schedule keeps failing after this many failed runs in a row. */
@@ -12,6 +13,10 @@ const FAILURES_MIN = 3;
 const HUNG_FACTOR = 3;
 /** The time after which a run counts as hung even if it blocks no other run. */
 const HUNG_ALONE_MS = 3_600_000;
+/** The same time for a run that blocks another one, if the history has no success to compare it with. */
+const HUNG_FIRST_MS = 900_000;
+/** Runs that are lost over a longer time count as failures, because no single deploy explains them. */
+const DEPLOY_MS = 3_600_000;
 /** A run is overdue after this time, which outlasts the restart of an application. */
 const OVERDUE_MS = 60_000;
 /** A schedule keeps at most 1,000 runs, and trims its history after adding to it. */
@@ -26,8 +31,22 @@ interface Schedule {
   readonly lateMs: number;
 }
 
+interface FailedRun extends RunRecord {
+  readonly slot: number;
+  readonly revision: number;
+  /** The Unix time at which the lease of a lost run has expired. A stop revokes that lease instead. */
+  readonly expiredAt: number | undefined;
+}
+
+export type Expiries = Pick<ExpiredRuns, 'cronRunExpiredAt'>;
+
 /** `now` is the Unix time. */
-export function checkSchedule(state: WorkState, object: RecipeObject, now: number): readonly Problem[] {
+export function checkSchedule(
+  state: WorkState,
+  object: RecipeObject,
+  expiries: Expiries,
+  now: number,
+): readonly Problem[] {
   const { keyIndex } = state.machine;
   const keys = new ScheduleKeys(object.prefix);
   const { overlap, spread } = timingFrom(recordOf(keyIndex.live(keys.spec)));
@@ -38,7 +57,7 @@ export function checkSchedule(state: WorkState, object: RecipeObject, now: numbe
     mayOverlap: overlap === 'allow',
     lateMs: now - (lastFrom(recordOf(keyIndex.live(keys.last)))?.next ?? NaN) - spread,
   };
-  return [...failing(state, schedule), ...hung(state, schedule), ...overdue(state, schedule)];
+  return [...failing(state, schedule, expiries), ...hung(state, schedule), ...overdue(state, schedule)];
 }
 
 function overdue(state: WorkState, { keys, lateMs }: Schedule): readonly Problem[] {
@@ -46,20 +65,41 @@ function overdue(state: WorkState, { keys, lateMs }: Schedule): readonly Problem
   return isOverdue ? [{ code: 'schedule-overdue', count: 1, ageMs: lateMs }] : [];
 }
 
-/** Skipped runs, unstarted runs and those in progress neither count as failures nor end a series of them. */
-function failing(state: WorkState, { keys, runs }: Schedule): readonly Problem[] {
-  const failed: KeyValue[] = [];
+/** Skipped, unstarted and interrupted runs, and those in progress, neither count as failures nor end a series of them. */
+function failing(state: WorkState, { keys, runs }: Schedule, expiries: Expiries): readonly Problem[] {
+  const failed: FailedRun[] = [];
   for (const kv of runs.toReversed()) {
     const run = runFrom(recordOf(kv));
-    if (run === undefined || run.pending === 1) continue;
+    if (run === undefined || run.pending === 1 || run.wasInterrupted === true) continue;
     if (run.state === 'succeeded') break;
-    const isLost = run.state === 'running' && !state.machine.keyIndex.live(keys.live + kv.key.slice(keys.runs.length));
-    if (run.state === 'failed' || isLost) failed.push(kv);
+    const liveKey = keys.live + kv.key.slice(keys.runs.length);
+    const isLost = run.state === 'running' && !state.machine.keyIndex.live(liveKey);
+    if (run.state !== 'failed' && !isLost) continue;
+    const slot = slotOfKey(keys.runs, kv.key) ?? NaN;
+    failed.push({ ...run, slot, revision: kv.modRevision, expiredAt: expiries.cronRunExpiredAt(liveKey) });
   }
-  if (failed.length < FAILURES_MIN) return [];
-  const { by, error } = runFrom(recordOf(failed[0])) ?? {};
-  const ageMs = state.ageOf(failed.at(-1)?.modRevision ?? Infinity);
+  const lost = failed.filter((run) => run.state === 'running');
+  if (failed.length - lost.length + crashesAmong(lost) < FAILURES_MIN) return [];
+  const { by, error } = failed[0] ?? {};
+  const ageMs = state.ageOf(failed.at(-1)?.revision ?? Infinity);
   return [{ code: 'schedule-failing', count: failed.length, ageMs, client: shortened(by), error: shortened(error) }];
+}
+
+/**
+ * Counts the instances that the job may have killed, from the lost runs, newest first. A deploy or an outage hits only the
+ * instances that already ran at the first expiry. A job that kills its process also kills the replacements.
+ */
+function crashesAmong(lost: readonly FailedRun[]): number {
+  const spanMs = (lost[0]?.slot ?? 0) - (lost.at(-1)?.slot ?? 0);
+  if (spanMs >= DEPLOY_MS) return instancesOf(lost);
+  const expired = lost.filter(({ expiredAt }) => expiredAt !== undefined);
+  const firstAt = Math.min(...expired.map(({ expiredAt = Infinity }) => expiredAt));
+  return expired.some(({ joinedAt = Infinity }) => joinedAt > firstAt) ? instancesOf(expired) : 0;
+}
+
+/** Each run of a client before 0.10.0 counts as an instance of its own. */
+function instancesOf(runs: readonly FailedRun[]): number {
+  return new Set(runs.map(({ slot, by, joinedAt = slot }) => `${joinedAt} ${by}`)).size;
 }
 
 /** Runs have no time limit, so a run is compared with the schedule's rule and with the earlier runs. */
@@ -82,12 +122,16 @@ function hung(state: WorkState, { keys, lock, runs, mayOverlap, lateMs }: Schedu
   // A run that comes due during a catch-up has no record yet.
   const count = Math.max(claimed, lateMs >= OVERDUE_MS ? 1 : 0);
   const isBlocking = count > 0 && !mayOverlap;
+  const own = runFrom(recordOf(state.machine.keyIndex.live(ownKey)));
   if (!isBlocking && longestMs === undefined) return [];
-  if (ageMs < Math.max(isBlocking ? STUCK_MS : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];
+  // Under clients before 0.10.0, skipped runs push the successes out of the history, so their absence proves no first run.
+  const isFirst = longestMs === undefined && own?.joinedAt !== undefined;
+  const blockingMs = isFirst ? HUNG_FIRST_MS : STUCK_MS;
+  if (ageMs < Math.max(isBlocking ? blockingMs : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];
   // Skipped runs can push the run's own record out of the history. The metadata of its lock is `CLIENT SLOT`.
   const holder = state.machine.grants.queue(lock)?.granted[0]?.metadata;
   const client =
-    runFrom(recordOf(state.machine.keyIndex.live(ownKey)))?.by ??
+    own?.by ??
     (holder?.endsWith(slot) === true ? Buffer.from(holder.slice(0, -slot.length - 1), 'latin1').toString() : undefined);
   return [{ code: 'run-hung', count: isBlocking ? count : 0, ageMs, client: shortened(client) }];
 }

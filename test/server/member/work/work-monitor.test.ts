@@ -15,6 +15,7 @@ async function monitorOf(keys: Readonly<Record<string, string>>, isServing = tru
   const recipes = new RecipeIndex(node, systemClock);
   await recipes.ready();
   return new WorkMonitor({
+    expiries: { cronRunExpiredAt: () => undefined },
     node,
     recipes,
     times: { ageOf: (at) => (at === Infinity ? 0 : 60_000) },

@@ -62,11 +62,10 @@ function verdictOf({ failure, repairedAt }: ServiceRun): string {
 
 function mayReport(world: World, service: ServiceRun, code: string): boolean {
   const { now, plan } = world;
-  const { failing, unserved, isTrue } = recipeOf(service);
+  const { failing, unserved } = recipeOf(service);
   // The alerts are checked instead.
   if (hasKillingDeploy(plan)) return true;
-  const isInOutage = isAway(world, service);
-  if ((code === unserved && isInOutage) || isTrue?.(service, code, isInOutage) === true) return true;
+  if (code === unserved && isAway(world, service)) return true;
   if (service.failure === undefined) return false;
   if (code === 'work-stalled') return now < lastStallAt(service) + STALLED_MS + LATENCY_MS;
   if (now >= recoveredAt(world, service)) return false;
@@ -113,8 +112,7 @@ function recoveredAt(world: World, service: ServiceRun): number {
 function itemRecoveredAt({ now }: World, service: ServiceRun, runs: readonly Run[]): number {
   const lastFailed = runs.findLast(({ failedAt }) => failedAt !== undefined);
   if (lastFailed === undefined) return -Infinity;
-  const lateMs = LATENCY_MS + (recipeOf(service).jitterMs ?? 0);
-  const recoveryMs = recoveryMsAfter(runs, noticeMs(service) + REPORT_MS) * AGE_TOLERANCE + lateMs;
+  const recoveryMs = recoveryMsAfter(runs, noticeMs(service) + REPORT_MS) * AGE_TOLERANCE + LATENCY_MS;
   const endOf = ({ token, startedAt, endedAt = now, hasReturned }: Run): number => {
     // A callback that keeps its item may have left work running. Its return counts only after an error of that owner.
     const mayEndByReturn = recipeOf(service).keepsReturned !== true || token === lastFailed.token;

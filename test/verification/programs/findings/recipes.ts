@@ -27,14 +27,10 @@ export interface Recipe {
   readonly release?: (world: World, service: Service, run: Run) => Promise<unknown>;
   /** The finding for work that no process can run. */
   readonly unserved?: string;
-  /** Whether another finding states a fact, although the callback has no fault. */
-  readonly isTrue?: (service: ServiceRun, code: string, isInOutage: boolean) => boolean;
   /** The finding for failing work, and the item that fails. Without it, the recipe is always healthy. */
   readonly failing?: { readonly code: string; readonly item: string };
   /** A callback that returns keeps its item, so its run continues. */
   readonly keepsReturned?: boolean;
-  /** How much later than a retry the members may assume its start, because they do not know its jitter. */
-  readonly jitterMs?: number;
 }
 
 const LEASE = { ttl: [3_000, 5_000, 20_000], outageGrace: [10_000, 900_000] };
@@ -87,7 +83,6 @@ export const RECIPES: Readonly<Record<string, Recipe>> = {
     release: ({ operator }, { name }, { item }) => operator.kv.delete(`work-sets/${name}/owners/${item}`),
     unserved: 'items-unowned',
     failing: { code: 'items-failing', item: 'globex' },
-    jitterMs: 15_000,
     keepsReturned: true,
   },
   /** One process holds a mutex, and the others wait for it until they shut down. */
@@ -115,14 +110,6 @@ export const RECIPES: Readonly<Record<string, Recipe>> = {
           run.hasReturned = true;
         },
       ),
-    isTrue: ({ runs }, code, isInOutage) => {
-      // A member can compare a run only with a success, which is recorded before the next run starts.
-      const succeededAt = runs.find(({ hasReturned }) => hasReturned)?.endedAt ?? Infinity;
-      if (code === 'run-hung') return runs.every(({ startedAt }) => startedAt < succeededAt);
-      // A run counts as lost if a fault cuts it short, or until its result is recorded. So does a run that waits for it.
-      const hasLostRun = isInOutage || runs.some(({ endedAt, hasReturned }) => endedAt !== undefined && !hasReturned);
-      return code === 'schedule-failing' && hasLostRun;
-    },
     unserved: 'schedule-overdue',
   },
   queue: {

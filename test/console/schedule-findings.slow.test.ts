@@ -1,0 +1,121 @@
+/** A schedule is reported for its own faults, and not for long runs, deploys or forced releases. */
+import { describe, expect, it } from 'vitest';
+import type { CronJob } from '../../client/index.js';
+import { aborted } from '../client/fixture.js';
+import { requirePeer } from '../harness/etcd.js';
+import { everyTenSeconds, hangAfterSuccess } from './incidents.js';
+import { hang, startTimedMember } from './timed-member.js';
+
+const MINUTE = 60_000;
+const everyMinute = { rule: '* * * * *', timezone: 'UTC' };
+
+async function start() {
+  const member = await startTimedMember();
+  const { clock, findings, freezable } = member;
+  const codes = async (): Promise<string[]> => (await findings()).map(({ code }) => code);
+  const sleep = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms));
+  /** Returns the codes after each of `count` steps. */
+  const codesEvery = async (ms: number, count: number): Promise<string[]> => {
+    const seen: string[] = [];
+    while (seen.length < count) seen.push(await clock.advance(ms).then(async () => (await codes()).join()));
+    return seen;
+  };
+  /** Starts an instance whose job calls `onRun` with a function that kills the instance, and then hangs. */
+  const join = async (name: string, onRun: (kill: () => void) => void, options = everyMinute): Promise<void> => {
+    const { app, freeze } = await freezable(name);
+    await app.cron('sync', options, () => (onRun(freeze), hang()));
+  };
+  return { ...member, codes, codesEvery, sleep, join };
+}
+
+describe.runIf(requirePeer('quorate'))('run-hung', () => {
+  it('omits healthy runs that outlast more intervals than the history keeps, also the first', async () => {
+    const { client, codesEvery, sleep } = await start();
+    await (await client('app')).cron('sync', { ...everyTenSeconds, keep: 2 }, () => sleep(95_000));
+    expect(new Set(await codesEvery(30_000, 10))).toEqual(new Set(['']));
+  });
+
+  it('lasts while the skipped runs pile up', async () => {
+    const { client, codesEvery } = await start();
+    await (await client('app')).cron('sync', { ...everyTenSeconds, keep: 2 }, hangAfterSuccess());
+    expect(new Set(await codesEvery(MINUTE, 3))).toEqual(new Set(['run-hung']));
+  });
+
+  it('begins after 15 minutes for a first run', async () => {
+    const { client, codesEvery } = await start();
+    await (await client('app')).cron('sync', everyMinute, hang);
+    expect(await codesEvery(9 * MINUTE, 2)).toEqual(['', 'run-hung']);
+  });
+});
+
+describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
+  it('begins at the third run that has killed its instance', async () => {
+    const { clock, codes, join } = await start();
+    const seen: string[][] = [];
+    for (const _ of [1, 2, 3]) {
+      await join('app', (kill) => kill());
+      await clock.advance(seen.length === 0 ? 90_000 : MINUTE);
+      seen.push(await codes());
+    }
+    expect(seen).toEqual([[], [], ['schedule-failing']]);
+  });
+
+  it.each([
+    { rule: '* * * * *', ms: MINUTE, expected: [] },
+    { rule: '*/30 * * * *', ms: 30 * MINUTE, expected: ['schedule-failing'] },
+  ])('is $expected if three old instances are killed in their runs of $rule', async ({ rule, ms, expected }) => {
+    const { clock, codes, join } = await start();
+    let runs = 0;
+    for (const name of 'abc') await join(name, (kill) => ((runs += 1), kill()), { rule, timezone: 'UTC' });
+    for (let step = 0; step < 200 && runs < 3; step += 1) await clock.advance(Math.min(ms / 4, MINUTE / 2));
+    await clock.advance(20_000);
+    expect([runs, await codes()]).toEqual([3, expected]);
+  });
+
+  it.each<[string, CronJob]>([
+    ['abandon their runs', hang],
+    ['make their runs throw', ({ stopSignal }) => aborted(stopSignal).then(() => stopSignal.throwIfAborted())],
+  ])('omits stops that %s', async (_, job) => {
+    const { client, clock, codes, json } = await start();
+    for (const name of 'abc') {
+      const app = await client(name);
+      await app.cron('sync', everyTenSeconds, job);
+      await clock.advance(11_000);
+      await Promise.all([app.close({ timeout: 1_000 }), clock.advance(9_000)]);
+    }
+    const history: { state: string }[] = await json('cron', 'history', 'sync', '--namespace', 'shop/');
+    expect(history.filter(({ state }) => state === 'lost' || state === 'failed')).toHaveLength(3);
+    expect(await codes()).toEqual([]);
+  });
+
+  it('omits forced releases', async () => {
+    const { client, clock, codes, ctl } = await start();
+    let token = 0;
+    const job: CronJob = (run) => ((token = run.token), aborted(run.signal).then(() => run.signal.throwIfAborted()));
+    await (await client('app')).cron('sync', everyTenSeconds, job);
+    await clock.advance(2_000);
+    for (const _ of [1, 2, 3]) {
+      await clock.advance(10_000);
+      expect(await ctl('locks', 'force', 'shop/cron/sync', '--token', `${token}`)).toMatchObject({ code: 0 });
+    }
+    await clock.advance(2_000);
+    expect(await codes()).toEqual([]);
+  });
+
+  it('counts runs that block their process beyond the TTL', async () => {
+    const { clock, codes, freezable, sleep } = await start();
+    const { app, freeze, resume } = await freezable('app');
+    await app.cron(
+      'sync',
+      everyMinute,
+      () => (
+        freeze(),
+        sleep(20_000)
+          .then(resume)
+          .then(() => sleep(1_000))
+      ),
+    );
+    await clock.advance(3.5 * MINUTE);
+    expect(await codes()).toEqual(['schedule-failing']);
+  });
+});
