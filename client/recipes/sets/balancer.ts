@@ -6,7 +6,6 @@ import type { FreeItems } from './free-items.js';
 import type { SetSpec } from './item-source.js';
 import { Pins } from './pins.js';
 import { Placement } from './placement.js';
-import { Probation, STALL_PROBATION_MS } from './probation.js';
 import type { SetBoard } from './set-board.js';
 import { type Seats, sharesOf, sliceOf } from './shares.js';
 
@@ -14,8 +13,6 @@ import { type Seats, sharesOf, sliceOf } from './shares.js';
 const OVERDUE_MS = { urgent: 2_000, afterDelay: 5_000 } as const;
 /** How often a worker checks for such items. */
 const CHECK_MS = 1_000;
-/** How long an item stays with a worker beyond its share: one that was overdue, and one that has failed only elsewhere. */
-const PIN_MS = { overdue: 30_000, failedElsewhere: 1_800_000 } as const;
 
 export interface Decision {
   readonly claims: readonly string[];
@@ -41,8 +38,6 @@ export class Balancer {
   /** The number of items that were failing at the last change of `#seating`, or fewer if some have recovered. */
   #knownFailing = 0;
   readonly #pins = new Pins();
-  /** The pin of each partition that has come here after a stall elsewhere. The count of partitions limits its size. */
-  readonly #probations = new Map<string, Probation>();
   /** Identifies the blamed workers. */
   #blamed = '';
 
@@ -62,7 +57,7 @@ export class Balancer {
     const { owner, failure, isFailing, exists } = this.#board.entry(id);
     if (owner?.lease !== this.#self) return this.#pins.delete(id);
     const hasFailedOnlyElsewhere = failure !== undefined && !failure.tried.includes(this.#self);
-    if (isClaimed && hasFailedOnlyElsewhere && !this.#areManyFailing) this.#pins.add(id, this.#pinEndOf(id, now));
+    if (isClaimed && hasFailedOnlyElsewhere && !this.#areManyFailing) this.#pins.add(id, failure.kind, now);
     this.#pins.setHealthy(id, exists && !isFailing);
   }
 
@@ -79,16 +74,8 @@ export class Balancer {
     if (claims.length > 0 || !isAnyFree || board.isSuspect(this.#self))
       return { claims, keep: planned.keep, waitMs: Math.min(planned.waitMs, pinMs) };
     const overdue = this.#overdueClaims(now);
-    for (const id of overdue) this.#pins.add(id, now + PIN_MS.overdue);
+    for (const id of overdue) this.#pins.add(id, 'overdue', now);
     return { claims: overdue, keep: planned.keep, waitMs: Math.min(planned.waitMs, CHECK_MS) };
-  }
-
-  /** A partition returns as soon as it does between workers of 0.9.0, and later each time that it stalls again. */
-  #pinEndOf(id: string, now: number): number {
-    if (this.#spec.noun === 'item') return now + PIN_MS.failedElsewhere;
-    const probation = this.#probations.get(id) ?? new Probation(STALL_PROBATION_MS);
-    this.#probations.set(id, probation);
-    return probation.start(now);
   }
 
   /** Whether the failures probably have a common cause. */

@@ -3,12 +3,14 @@
  * failed here. An item that fails on the next worker too is no evidence, so a broken item or database blames no worker for long.
  */
 import { SERIES_GAP_MS } from '#common/work-outcomes.js';
-import { Probation, STALL_PROBATION_MS } from './probation.js';
+import { Probation } from './probation.js';
 import { outlastMs } from './recovery.js';
 import type { Entry } from './set-board.js';
 
 /** The wait before a trial. Its maximum, a trial and the handovers together stay below half an hour. */
 const PROBATION_MS = { min: 30_000, max: 480_000 } as const;
+/** The wait of a worker beside workers of 0.9.0 or older, which know no trial. */
+const STALL_PROBATION_MS = { min: 30_000, max: 1_800_000 } as const;
 
 /** A worker's view of itself and the other workers. */
 export interface Standing {

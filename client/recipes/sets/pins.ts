@@ -1,7 +1,19 @@
+import type { ItemFailure } from '#common/recipes/sets.js';
+import { Probation } from './probation.js';
+
+/** How long an item stays, by the reason of its arrival: it was overdue, or has failed only on other workers. */
+const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as const;
+/** A single stall moves an item, and says little about its former worker. The stay therefore doubles with each such move. */
+const STALL_PIN_MS = { min: 120_000, max: 1_800_000 } as const;
+/** The most items whose earlier stays are remembered. */
+const PROBATIONS_MAX = 4_096;
+
 /** The items that stay with a worker for a while, even beyond its share. */
 export class Pins {
   readonly #endsAt = new Map<string, number>();
   readonly #healthy = new Set<string>();
+  /** From the least to the most recently started. */
+  readonly #probations = new Map<string, Probation>();
   /** No pin ends before this time. */
   #nextEndAt = Infinity;
 
@@ -13,7 +25,8 @@ export class Pins {
     return this.#endsAt.has(id);
   }
 
-  add(id: string, endsAt: number): void {
+  add(id: string, reason: ItemFailure['kind'] | 'overdue', now: number): void {
+    const endsAt = reason === 'stall' ? this.#probationOf(id).start(now) : now + PIN_MS[reason];
     this.#endsAt.set(id, endsAt);
     this.#nextEndAt = Math.min(this.#nextEndAt, endsAt);
   }
@@ -44,5 +57,15 @@ export class Pins {
       }
     }
     return this.#nextEndAt - now;
+  }
+
+  #probationOf(id: string): Probation {
+    const probations = this.#probations;
+    const probation = probations.get(id) ?? new Probation(STALL_PIN_MS);
+    probations.delete(id);
+    probations.set(id, probation);
+    const [oldest = id] = probations.keys();
+    if (probations.size > PROBATIONS_MAX) probations.delete(oldest);
+    return probation;
   }
 }

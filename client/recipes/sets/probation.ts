@@ -1,5 +1,3 @@
-/** The range of 0.9.0, in which a worker waits after a stall. */
-export const STALL_PROBATION_MS = { min: 30_000, max: 1_800_000 } as const;
 /** A probation starts at its minimum again if the previous one ended this long ago. */
 const FORGOTTEN_MS = 1_800_000;
 

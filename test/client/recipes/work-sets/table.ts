@@ -74,7 +74,7 @@ export async function checkBrokenItem(shape: Shape, fault: Fault): Promise<void>
   const later = [...(await startsIn(Math.max(MINUTE, (shape.progressTimeout ?? 0) + 2_000)))];
   expect(working.has(broken)).toBe(true);
   later.push(...(await startsIn(MINUTE + 2 * fleet.failsAfterMs + (shape.rebalanceDelay ?? 0))));
-  // A worker on which the item has never failed keeps it for half an hour.
+  // A worker on which the item has never failed keeps it for up to half an hour.
   if (!fleet.isEven()) later.push(...(await startsIn(31 * MINUTE)));
   // The repaired item can make its worker's share one of the larger ones, of which another worker may then give up one.
   expect(keysIn(later).filter((key) => key !== broken).length).toBeLessThanOrEqual(fleet.hasRemainder ? 1 : 0);
