@@ -20,7 +20,7 @@ type Name = (typeof NAMES)[number];
 export const ALONE = { 'initial-cluster': undefined };
 export const url = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
 
-/** What `--peer-service` sets in a pod, and the pod's view of its StatefulSet. */
+/** The settings that `--peer-service` enables in a pod, and the function that reads the size of its StatefulSet. */
 type PodSettings = Partial<Pick<ServerConfig, 'joinsByItself' | 'leavesOnScaleDown'>> &
   Pick<ServerDependencies, 'readScale'>;
 
