@@ -23,6 +23,13 @@ const DECORATOR_IMPORTS = [
   'client/recipes/cron/spec.js',
   'client/recipes/locks/grant-values.js',
 ];
+/** These small functions take a client, and import only error helpers. One chunk for all adds nothing to a bundle. */
+const CLIENT_FUNCTIONS = [
+  'client/api/liveness.js',
+  'client/api/readiness.js',
+  'client/owned-lock.js',
+  'client/work-set.js',
+];
 
 /** The static imports of each module. A module is a path in dist/, or the name of a package. */
 type ImportGraph = ReadonlyMap<string, readonly string[]>;
@@ -61,7 +68,7 @@ export async function mergeClientModules(): Promise<void> {
   await bundle.close();
 }
 
-/** Returns the chunk of each module that shares one. The modules in `roots` keep their own files. */
+/** Returns the chunk of each module that shares one. The `roots` keep their own files, except `CLIENT_FUNCTIONS`. */
 function assignChunks(modules: Iterable<string>, roots: readonly string[], graph: ImportGraph): Map<string, string> {
   const reachedByRoot = roots.map((root) => reachedFrom(root, graph));
   const groups = new Map<string, string[]>();
@@ -71,7 +78,7 @@ function assignChunks(modules: Iterable<string>, roots: readonly string[], graph
     const key = JSON.stringify([topFolderOf(module), isNeededByRoot]);
     groups.set(key, [...(groups.get(key) ?? []), module]);
   }
-  const chunks = [...groups.values()].filter((group) => group.length > 1);
+  const chunks = [...groups.values(), CLIENT_FUNCTIONS].filter((group) => group.length > 1);
   return new Map(
     chunks.flatMap((group, index) => group.map((module) => [module, `${topFolderOf(module)}/chunk-${index + 1}`])),
   );

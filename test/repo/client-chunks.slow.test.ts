@@ -10,7 +10,7 @@ import { clientEntryPoints } from '../../scripts/entry-points.js';
 const root = resolve(import.meta.dirname, '../..');
 const clientPackage = join(root, 'client/dist/package');
 /** Each file adds to the time until the first lock. */
-const LOADED_FILES_MAX = 82;
+const LOADED_FILES_MAX = 80;
 const BUNDLE = { bundle: true, platform: 'node', format: 'esm', write: false, metafile: true } satisfies BuildOptions;
 
 function run(program: string): string {
