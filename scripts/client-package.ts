@@ -1,7 +1,7 @@
 /**
  * Assembles the package `@quorate/client` from the client's files in the package `quorate`. To keep an installation
- * small, it has only the public protobuf messages, the part of their runtime that they import, and the type
- * declarations that an entry point reaches.
+ * small, it has only the public protobuf messages, the part of their runtime that they import, and the modules
+ * and type declarations that an entry point reaches.
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
@@ -11,6 +11,9 @@ const root = join(import.meta.dirname, '..');
 const target = join(root, 'client/dist/package');
 const INCLUDED =
   /^(?:cjs\/)?(?:package\.json|fence\.sql|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
+/** The client's own code. The package has such a file only if an entry point reaches it. */
+const OWN_CODE = /^(?:cjs\/)?(?:client|common)\//;
+const GENERATED_CODE = /^(?:cjs\/)?proto\/.*\.js$/;
 /** The modules of `@bufbuild/protobuf` that the generated code needs. Each starts with its license. */
 const RUNTIME = ['proto-int64', 'wire/binary-encoding', 'wire/text-encoding', 'wire/varint'];
 /** The `.proto` files for clients in other languages, at the same paths as in the package `quorate`. */
@@ -19,11 +22,10 @@ const PUBLIC_PROTOS = ['proto/etcd', 'proto/quorate/v1'];
 /** Writes the package to client/dist/package. It needs the complete folder dist/. */
 export async function assembleClientPackage(): Promise<void> {
   await rm(target, { recursive: true, force: true });
-  const reached = await reachedDeclarations();
+  const reached = new Set([...(await reachedFiles('.js')), ...(await reachedFiles('.d.ts'))]);
   for (const found of await readdir(join(root, 'dist'), { recursive: true })) {
     const file = found.replaceAll('\\', '/');
-    const declared = /^(?:cjs\/)?((?:client|common)\/.*)\.d\.ts$/.exec(file)?.[1];
-    if (INCLUDED.test(file) && (declared === undefined || reached.has(declared))) await addFile(file);
+    if (INCLUDED.test(file) && (reached.has(file) || !OWN_CODE.test(file))) await addFile(file);
   }
   const runtime = join(root, 'node_modules/@bufbuild/protobuf/dist');
   for (const file of RUNTIME.flatMap((module) => [`${module}.js`, `${module}.d.ts`])) {
@@ -41,24 +43,31 @@ export async function assembleClientPackage(): Promise<void> {
   await writeFile(join(target, 'package.json'), `${JSON.stringify(await createManifest(), null, 2)}\n`);
 }
 
-/** Returns the modules whose declarations the SDK's entry points import, directly or not. */
-async function reachedDeclarations(): Promise<ReadonlySet<string>> {
-  const modules = new Set(
+/** Returns the modules or declarations in dist/ that the SDK's entry points import, directly or not, in both formats. */
+async function reachedFiles(extension: '.js' | '.d.ts'): Promise<ReadonlySet<string>> {
+  const files = new Set(
     clientEntryPoints
       .flatMap(({ module, formerly = module }) => [module, formerly])
-      .filter((module) => module.startsWith('client/')),
+      .filter((module) => module.startsWith('client/'))
+      .flatMap((module) => [module + extension, `cjs/${module}${extension}`]),
   );
-  for (const module of modules) {
-    const code = await readFile(join(root, 'dist', `${module}.d.ts`), 'utf8');
-    for (const [, path = ''] of code.matchAll(/(?:from |import[ (])['"](\.[^'"]*)\.js['"]/g))
-      modules.add(posix.join(posix.dirname(module), path));
+  for (const file of files) {
+    const code = await readFile(join(root, 'dist', file), 'utf8');
+    for (const [, path = ''] of code.matchAll(/(?:from |import[ (]|require\()['"](\.[^'"]*)\.js['"]/g))
+      files.add(posix.join(posix.dirname(file), path + extension));
   }
-  return modules;
+  return files;
 }
 
 async function addFile(file: string): Promise<void> {
   const wire = specifier(file, `${file.startsWith('cjs/') ? 'cjs/' : ''}protobuf/wire/binary-encoding.js`);
-  await write(file, (await readFile(join(root, 'dist', file), 'utf8')).replaceAll('@bufbuild/protobuf/wire', wire));
+  const code = (await readFile(join(root, 'dist', file), 'utf8')).replaceAll('@bufbuild/protobuf/wire', wire);
+  await write(file, GENERATED_CODE.test(file) ? indentWithTabs(code) : code);
+}
+
+/** A third of the generated code is indentation. It has no template literals, whose text this function would change. */
+function indentWithTabs(code: string): string {
+  return code.replaceAll(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4));
 }
 
 /** Returns the specifier with which `importer` imports `module`. Both paths are relative to the package's dist/. */

@@ -53,12 +53,12 @@ afterAll(() => rm(scratch, { recursive: true, force: true }));
 describe('@quorate/client alone', () => {
   const cluster = useMembers('quorate', 1);
 
-  it('installs no native addon, and at most 1.6 times the size of etcd3', async () => {
+  it('installs no native addon, and at most 1.5 times the size of etcd3', async () => {
     const [ours, theirs] = await Promise.all([measure(alone), measure(etcd3)]);
     console.log(`${ours.bytes} bytes, ${ours.diskBytes} on disk; etcd3: ${theirs.bytes}, ${theirs.diskBytes} on disk`);
     expect(ours.files.filter((file) => /\.node$|binding\.gyp$/.test(file))).toEqual([]);
-    expect(ours.bytes / theirs.bytes).toBeLessThanOrEqual(1.6);
-    expect(ours.diskBytes / theirs.diskBytes).toBeLessThanOrEqual(1.6);
+    expect(ours.bytes / theirs.bytes).toBeLessThanOrEqual(1.5);
+    expect(ours.diskBytes / theirs.diskBytes).toBeLessThanOrEqual(1.5);
   });
 
   it.each(['import', 'require'])('holds a lock and makes admin calls when loaded with %s', async (load) => {
