@@ -1,6 +1,7 @@
 /**
  * Reports failed and stalled callbacks to the cluster, for `quoratectl doctor` and the alerts. A report is only a
- * diagnosis, so neither work nor `close` waits for it, and a failed request is neither logged nor repeated.
+ * diagnosis, so neither work nor `close` waits for it. Healthy work reports only its returned terms. They have their own
+ * queue and requests, so that they neither displace nor delay a failure.
  */
 import type { WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
 import { shortClientName } from '#common/client-name.js';
@@ -10,21 +11,15 @@ import {
   type OutcomeKind,
   OUTCOMES_MAX,
 } from '#common/work-outcomes.js';
-import type { AdminRpc } from '../../admin/rpc.js';
-import type { ClientState } from '../../calls/caller.js';
 import { UINT32_MAX } from '../../core/numbers.js';
-import { isQuorateError, messageOf } from '../../core/quorate-error.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { onAbort } from '../../lib/on-abort.js';
-import { REPORT_SERVICE } from '../../wire/report-wire.js';
+import { messageOf } from '../../core/quorate-error.js';
+import { BoundedMap } from '../../lib/bounded-map.js';
+import type { Timer } from '../../lib/clock.js';
+import { ReportSender, type ReportSenderDeps } from './report-sender.js';
 
-export interface WorkReportsDeps {
-  readonly rpc: Pick<AdminRpc, 'write'>;
-  readonly clock: Pick<Clock, 'setTimer' | 'defer'>;
+export interface WorkReportsDeps extends ReportSenderDeps {
   readonly instance: string;
   readonly namespace: Buffer | undefined;
-  readonly closed: AbortSignal;
-  readonly state: () => ClientState;
   /** Returns false for etcd, and in an application's test, which a report could disturb. */
   readonly isEnabled: () => boolean;
 }
@@ -43,16 +38,8 @@ export interface CallbackReport {
   readonly error?: unknown;
 }
 
-/** The minimum time between two requests of a client, and the timeout of a request. */
-export const REPORT_INTERVAL_MS = 3_000;
-/** The most requests per interval that report a returned term at once, because its process often exits next. */
-export const EARLY_REQUESTS_MAX = 4;
 /** The interval at which a lasting condition is reported again. */
 const REPEAT_MS = 60_000;
-/** The pause after a member of an older release has rejected a request. */
-const UNSUPPORTED_PAUSE_MS = 60_000;
-/** The pause between the requests of a backlog, which stays below the rate at which a member forwards outcomes. */
-export const BACKLOG_INTERVAL_MS = 1_000;
 /** The most unsent outcomes in all, and of one kind and name, so that one failing recipe cannot displace the others. */
 export const UNSENT_MAX = { total: 2_048, perName: 1_024 } as const;
 
@@ -66,37 +53,32 @@ export function hasFakeTimers(): boolean {
 
 export class WorkReports {
   readonly #deps: WorkReportsDeps;
-  /** The unsent outcomes by kind and name, and then by partition and token. */
+  /** The unsent outcomes except returned terms: by kind and name, and then by partition and token. */
   readonly #unsent = new Map<string, Map<string, WorkOutcome>>();
   #unsentCount = 0;
-  /** True while a request, or the pause after it, is in progress. */
-  #isBusy = false;
-  #earlyRequestsLeft = EARLY_REQUESTS_MAX;
+  readonly #sender: ReportSender;
+  /** The newest unsent returned term of each election. */
+  readonly #returned = new BoundedMap<string, WorkOutcome>(OUTCOMES_MAX);
+  readonly #returnedSender: ReportSender;
+  /** The elections for which this client has sent a failed term, and no returned one since. */
+  readonly #failedElections = new BoundedMap<string, true>(OUTCOMES_MAX);
 
   constructor(deps: WorkReportsDeps) {
     this.#deps = deps;
+    this.#sender = new ReportSender(deps, { size: () => this.#unsentCount, take: () => this.#takeOldest() });
+    this.#returnedSender = new ReportSender(deps, {
+      size: () => this.#returned.size,
+      take: () => this.#takeReturned(),
+    });
   }
 
-  /** Sends the first outcomes in this tick, because a process often exits after an error. Later ones share a request. */
   add(outcome: CallbackReport): void {
     const { closed, isEnabled } = this.#deps;
     if (closed.aborted || !isEnabled()) return;
     const wire = this.#toWire(outcome);
     if (wire.name.length > OUTCOME_NAME_BYTES_MAX) return;
-    const groupId = `${wire.kind} ${Buffer.from(wire.name).toString('latin1')}`;
-    const group = this.#unsent.get(groupId) ?? new Map<string, WorkOutcome>();
-    const id = `${wire.item ?? wire.partition} ${wire.token}`;
-    if (!group.has(id)) {
-      if (this.#unsentCount >= UNSENT_MAX.total || group.size >= UNSENT_MAX.perName) return;
-      this.#unsentCount += 1;
-    }
-    // The longest failed run decides when the work counts as recovered.
-    group.set(id, { ...wire, durationMs: Math.max(wire.durationMs, group.get(id)?.durationMs ?? 0) });
-    this.#unsent.set(groupId, group);
-    if (!this.#isBusy) {
-      this.#isBusy = true;
-      this.#deps.clock.defer(() => this.#send());
-    } else if (outcome.kind === 'term-returned') this.#sendEarly();
+    if (outcome.kind === 'term-returned') this.#addReturned(wire);
+    else this.#addOther(wire);
   }
 
   /** Reports `outcome` once a minute until the timer is canceled, because a restarted member knows no earlier report. */
@@ -137,31 +119,51 @@ export class WorkReports {
     };
   }
 
-  #send(): void {
-    const { state, closed } = this.#deps;
-    this.#earlyRequestsLeft = EARLY_REQUESTS_MAX;
-    this.#isBusy = this.#unsentCount > 0 && !closed.aborted;
-    if (!this.#isBusy) return;
-    // During an outage, the request would only add to the attempts to reconnect.
-    if (state() !== 'connected') return this.#pause(REPORT_INTERVAL_MS);
-    const hasBacklog = this.#unsentCount > OUTCOMES_MAX;
-    this.#request().then(
-      () => this.#pause(hasBacklog ? BACKLOG_INTERVAL_MS : REPORT_INTERVAL_MS),
-      (error: unknown) => {
-        this.#earlyRequestsLeft = 0;
-        this.#pause(isQuorateError(error, 'UNIMPLEMENTED') ? UNSUPPORTED_PAUSE_MS : REPORT_INTERVAL_MS);
-      },
-    );
+  #addOther(wire: WorkOutcome): void {
+    const groupId = `${wire.kind} ${nameOf(wire)}`;
+    const group = this.#unsent.get(groupId) ?? new Map<string, WorkOutcome>();
+    const id = `${wire.item ?? wire.partition} ${wire.token}`;
+    if (!group.has(id)) {
+      if (this.#unsentCount >= UNSENT_MAX.total || group.size >= UNSENT_MAX.perName) return;
+      this.#unsentCount += 1;
+    }
+    // The longest failed run decides when the work counts as recovered.
+    group.set(id, { ...wire, durationMs: Math.max(wire.durationMs, group.get(id)?.durationMs ?? 0) });
+    this.#unsent.set(groupId, group);
+    this.#sender.schedule();
   }
 
-  #sendEarly(): void {
-    if (this.#earlyRequestsLeft === 0 || this.#deps.state() !== 'connected') return;
-    this.#earlyRequestsLeft -= 1;
-    this.#request().catch(() => undefined);
+  /** A process often exits after its term has returned, and the report may end a finding. */
+  #addReturned(wire: WorkOutcome): void {
+    const name = nameOf(wire);
+    this.#dropFailuresBefore(wire);
+    this.#returned.set(name, wire);
+    const isRecovery = this.#failedElections.delete(name);
+    if (isRecovery || this.#returned.size === OUTCOMES_MAX) this.#returnedSender.sendNow();
+    else this.#returnedSender.sendSoon();
   }
 
-  /** Sends the oldest outcomes of each kind and name in turn. */
-  #request(): Promise<unknown> {
+  /** A member ignores the returned term of a healthy election, so earlier failures must not arrive after it. */
+  #dropFailuresBefore(returned: WorkOutcome): void {
+    const groupId = `term-failed ${nameOf(returned)}`;
+    const group = this.#unsent.get(groupId);
+    if (group === undefined) return;
+    for (const [id, { token }] of group) {
+      if (token > returned.token) continue;
+      group.delete(id);
+      this.#unsentCount -= 1;
+    }
+    if (group.size === 0) this.#unsent.delete(groupId);
+  }
+
+  #takeReturned(): WorkOutcome[] {
+    const outcomes = [...this.#returned.values()];
+    this.#returned.clear();
+    return outcomes;
+  }
+
+  /** Takes the oldest outcomes of each kind and name in turn. */
+  #takeOldest(): WorkOutcome[] {
     const outcomes: WorkOutcome[] = [];
     // A group that is set again goes to the end of the map, where this loop visits it again.
     for (const [groupId, group] of this.#unsent) {
@@ -174,16 +176,14 @@ export class WorkReports {
       if (group.size > 0) this.#unsent.set(groupId, group);
     }
     this.#unsentCount -= outcomes.length;
-    return this.#deps.rpc.write(REPORT_SERVICE, 'report', { outcomes }, { timeout: REPORT_INTERVAL_MS });
+    const elections = outcomes.filter(({ kind }) => kind === 'term-failed').map(nameOf);
+    for (const name of elections) this.#failedElections.set(name, true);
+    // A failure that overtook a returned term would extend the series which that term has ended.
+    if (elections.some((name) => this.#returned.has(name))) this.#returnedSender.sendNow();
+    return outcomes;
   }
+}
 
-  #pause(ms: number): void {
-    const { clock, closed } = this.#deps;
-    if (closed.aborted) return;
-    const timer = clock.setTimer(() => {
-      forget();
-      this.#send();
-    }, ms);
-    const forget = onAbort(closed, () => timer.cancel());
-  }
+function nameOf({ name }: WorkOutcome): string {
+  return Buffer.from(name).toString('latin1');
 }

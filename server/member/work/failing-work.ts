@@ -59,6 +59,11 @@ export class FailingWork {
     this.#state = state;
   }
 
+  /** Returns whether `piece` has a record, because it has recently had a failed run. */
+  has(piece: Piece): boolean {
+    return this.#groups.get(idOf(piece))?.records.has(piece.item) === true;
+  }
+
   /** Records a run of which the member knows the whole duration. */
   add(piece: Piece, run: Run, blame?: Blame): void {
     const { kind, name, itemKeys } = piece;

@@ -50,6 +50,8 @@ export class ReportedWork extends PeriodicTask {
   readonly #deps: ReportedWorkDeps;
   readonly #stalls = new RecentStalls();
   #unsent: ReportedOutcome[] = [];
+  /** The returned terms of healthy elections. A peer may know of a failure, so they get the room that `#unsent` leaves. */
+  #unsentHealthy: ReportedOutcome[] = [];
 
   constructor(deps: ReportedWorkDeps) {
     super(deps.clock, () => INTERVAL_MS);
@@ -63,9 +65,8 @@ export class ReportedWork extends PeriodicTask {
       if (!hasDirectory(outcome) || !this.#mayWrite(caller, outcome)) continue;
       this.#record(outcome);
       if (isStall(outcome)) this.#deps.onStall(holderOf(outcome));
-      this.#unsent.push(outcome);
-      if (this.#unsent.length > FORWARDED_MAX)
-        this.#unsent = keepRare(this.#unsent, FORWARDED_MAX / 2, (one) => [one.kind, ...groupOf(one.name)]);
+      if (this.#isHealthyTerm(outcome)) this.#unsentHealthy = appendBounded(this.#unsentHealthy, outcome);
+      else this.#unsent = appendBounded(this.#unsent, outcome);
     }
   }
 
@@ -84,9 +85,15 @@ export class ReportedWork extends PeriodicTask {
     expiries.check();
     failing.observe(now);
     this.#stalls.forgetOld(now);
-    if (this.#unsent.length === 0) return;
-    const outcomes = this.#unsent.splice(0);
+    const healthy = keepRare(this.#unsentHealthy.splice(0), FORWARDED_MAX - this.#unsent.length, kindAndGroupOf);
+    const outcomes = [...this.#unsent.splice(0), ...healthy];
+    if (outcomes.length === 0) return;
     for (const { id } of node.machine.members()) if (id !== node.id) send(id, outcomes).catch(() => undefined);
+  }
+
+  #isHealthyTerm(outcome: ReportedOutcome): boolean {
+    const piece = pieceOf(outcome);
+    return outcome.kind === 'term-returned' && (piece === undefined || !this.#deps.failing.has(piece));
   }
 
   #mayWrite(caller: Caller, { name }: ReportedOutcome): boolean {
@@ -101,6 +108,16 @@ export class ReportedWork extends PeriodicTask {
     if (isStall(outcome)) this.#stalls.add(outcome, now);
     if (outcome.kind === 'waits-timed-out') blockedLocks.timedOutLocally(outcome);
   }
+}
+
+/** Appends `outcome` to `outcomes`, and returns those that are kept. */
+function appendBounded(outcomes: ReportedOutcome[], outcome: ReportedOutcome): ReportedOutcome[] {
+  outcomes.push(outcome);
+  return outcomes.length > FORWARDED_MAX ? keepRare(outcomes, FORWARDED_MAX / 2, kindAndGroupOf) : outcomes;
+}
+
+function kindAndGroupOf({ kind, name }: ReportedOutcome): readonly string[] {
+  return [kind, ...groupOf(name)];
 }
 
 function isStall({ kind }: ReportedOutcome): boolean {

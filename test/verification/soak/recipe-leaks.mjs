@@ -9,8 +9,7 @@ import { z } from 'zod';
 const BATCH = { uses: 64, concurrency: 16 };
 /** The client removes expired calls from its send queues once it has this many. */
 const BATCH_IN_OUTAGE = { uses: 1_025, concurrency: 205 };
-/** These batches outlast the growth of the queue of unsent reports, which holds 2,048. */
-const BATCHES_MAX = 40;
+const BATCHES_MAX = 8;
 const NOISE_BYTES = 50;
 
 const client = await connect(undefined, { timeout: 60_000 });

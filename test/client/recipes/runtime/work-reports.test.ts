@@ -3,11 +3,14 @@ import type { AdminRpc } from '../../../../client/admin/rpc.js';
 import type { ClientState } from '../../../../client/calls/caller.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
 import {
-  EARLY_REQUESTS_MAX,
   BACKLOG_INTERVAL_MS,
+  EARLY_REQUESTS_MAX,
+  REPORT_INTERVAL_MS,
+} from '../../../../client/recipes/runtime/report-sender.js';
+import {
+  type CallbackReport,
   hasFakeTimers,
   UNSENT_MAX,
-  REPORT_INTERVAL_MS,
   WorkReports,
 } from '../../../../client/recipes/runtime/work-reports.js';
 import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
@@ -63,15 +66,11 @@ describe('WorkReports', () => {
     expect(sent).toHaveLength(1 + 2 * OUTCOMES_MAX + UNSENT_MAX.total);
   });
 
-  it('sends a few returned terms per interval at once, and keeps the longest of repeated failures', async () => {
+  it('keeps the longest of repeated failures', async () => {
     const { clock, reports, requests } = startReports();
-    reports.add(FAILED);
-    await clock.advance(0);
-    for (let token = 1; token <= 10; token += 1) reports.add({ kind: 'term-returned', name: 'election/e', token });
-    expect(requests).toHaveLength(1 + EARLY_REQUESTS_MAX);
     for (const durationMs of [30_000, 0]) reports.add({ ...FAILED, durationMs });
-    await clock.advance(REPORT_INTERVAL_MS);
-    expect(requests.at(-1)?.find(({ kind }) => kind === FAILED.kind)).toMatchObject({ durationMs: 30_000 });
+    await clock.advance(0);
+    expect(requests).toMatchObject([[{ durationMs: 30_000 }]]);
   });
 
   it('repeats a lasting condition once a minute, until it has ended', async () => {
@@ -118,6 +117,100 @@ describe('WorkReports', () => {
     closing.abort();
     await clock.advance(60_000);
     expect(requests).toMatchObject([[{ count: 1 }]]);
+  });
+});
+
+describe('WorkReports of terms that returned', () => {
+  const term = (kind: 'term-failed' | 'term-returned', election: string, token: number): CallbackReport => ({
+    kind,
+    name: `election/${election}`,
+    token,
+  });
+
+  async function startWithBusyElection() {
+    const started = startReports();
+    for (let token = 1; token <= 10; token += 1) {
+      started.reports.add(term('term-returned', 'busy', token));
+      await started.clock.advance(1);
+    }
+    return started;
+  }
+
+  it('sends a few per interval at once, and then only the newest of an election', async () => {
+    const { clock, requests } = await startWithBusyElection();
+    expect(requests).toHaveLength(1 + EARLY_REQUESTS_MAX);
+    await clock.advance(REPORT_INTERVAL_MS);
+    expect(requests.slice(1 + EARLY_REQUESTS_MAX)).toMatchObject([[{ token: 10n }]]);
+  });
+
+  it('sends those of many elections in full requests, and drops none', async () => {
+    const { clock, reports, requests } = startReports();
+    const count = 2 * UNSENT_MAX.total;
+    for (let token = 1; token <= count; token += 1) reports.add(term('term-returned', `e${token}`, token));
+    expect(count - requests.flat().length).toBeLessThan(OUTCOMES_MAX);
+    await clock.advance(0);
+    expect(requests.flat()).toHaveLength(count);
+    expect(requests.length).toBeLessThanOrEqual(1 + EARLY_REQUESTS_MAX + count / OUTCOMES_MAX);
+  });
+
+  it('leaves the queue to failures, and keeps one request of returned terms while it cannot send', async () => {
+    const { clock, cluster, reports, requests } = startReports();
+    cluster.state = 'reconnecting';
+    for (let token = 1; token <= UNSENT_MAX.total; token += 1) reports.add(term('term-returned', `e${token}`, token));
+    reports.add(FAILED);
+    await clock.advance(0);
+    cluster.state = 'connected';
+    await clock.advance(10 * REPORT_INTERVAL_MS);
+    expect(requests.flat().map(({ kind }) => kind)).toContain(FAILED.kind);
+    expect(requests.flat()).toHaveLength(OUTCOMES_MAX + 1);
+  });
+
+  it('does not delay the first failure of other work, whose process may exit next', async () => {
+    const { clock, reports, requests } = await startWithBusyElection();
+    reports.add(FAILED);
+    await clock.advance(0);
+    expect(requests.flat().map(({ kind }) => kind)).toContain(FAILED.kind);
+  });
+
+  it('does not speed up a backlog of failures beyond the rate at which a member forwards them', async () => {
+    const { clock, reports, requests } = startReports();
+    for (let partition = 0; partition < UNSENT_MAX.perName; partition += 1) reports.add({ ...FAILED, partition });
+    for (let token = 1; token <= 10; token += 1) reports.add(term('term-returned', 'busy', token));
+    await clock.advance(0);
+    expect(requests.flat().filter(({ kind }) => kind === FAILED.kind)).toHaveLength(OUTCOMES_MAX);
+  });
+
+  it('sends the recovery of an election at once, also beside a busy election', async () => {
+    const { clock, reports, requests } = await startWithBusyElection();
+    reports.add(term('term-failed', 'migrate', 11));
+    await clock.advance(0);
+    reports.add(term('term-returned', 'migrate', 12));
+    expect(requests.at(-1)?.at(-1)).toMatchObject({ kind: 'term-returned', token: 12n });
+  });
+
+  it('sends no earlier failure after a returned term, but a later one', async () => {
+    const { clock, reports, requests } = startReports();
+    for (const token of [1, 2, 3, 5]) reports.add(term('term-failed', 'e', token));
+    reports.add(term('term-returned', 'e', 4));
+    await clock.advance(REPORT_INTERVAL_MS);
+    expect(requests.flat().map(({ token }) => token)).toEqual([4n, 5n]);
+  });
+
+  it('sends a returned term before the next failure of its election, which must not extend the old series', async () => {
+    const { clock, reports, requests } = await startWithBusyElection();
+    reports.add(term('term-failed', 'busy', 11));
+    await clock.advance(0);
+    expect(requests.flat().slice(-2)).toMatchObject([{ token: 10n }, { token: 11n }]);
+  });
+
+  it('sends one request a minute to an older member', async () => {
+    const { clock, cluster, reports, requests } = startReports();
+    cluster.error = new QuorateError('UNIMPLEMENTED');
+    for (let token = 1; token <= 1_000; token += 1) {
+      reports.add(term('term-returned', `e${token}`, token));
+      await clock.advance(100);
+    }
+    expect(requests).toHaveLength(2);
   });
 });
 

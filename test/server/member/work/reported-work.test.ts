@@ -125,6 +125,18 @@ describe('ReportedWork', () => {
     for (const kept of [work.problems(), forwarded]) expect(kept.map(({ name }) => name)).toContain('mutex/rare');
   });
 
+  it('forwards all failures and recoveries beside the returned terms of many healthy elections', async () => {
+    const { clock, report, forwarded } = startMember();
+    report({ name: 'election/tenant-0' }, { kind: 'term-returned', name: 'election/tenant-0', token: 2 });
+    for (let partition = 0; partition < OUTCOMES_MAX; partition += 1) report({ ...RUN, partition });
+    for (let index = 1; index <= 3 * FORWARDED_MAX; index += 1)
+      report({ kind: 'term-returned', name: `election/tenant-${index}` });
+    await clock.advance(1_000);
+    expect(forwarded.filter(({ kind }) => kind === RUN.kind)).toHaveLength(OUTCOMES_MAX);
+    expect(forwarded.filter(({ name }) => name === 'election/tenant-0')).toHaveLength(2);
+    expect(forwarded).toHaveLength(FORWARDED_MAX);
+  });
+
   it('does not forward the outcomes of a peer, and forgets a stall after ten minutes', async () => {
     const { clock, work, forwarded } = startMember();
     work.fromPeer([{ ...TERM, kind: 'job-stalled', name: 'shop/queue/mail' }]);
