@@ -23,7 +23,7 @@ export interface RevokerDeps {
 }
 
 /** A lease that the client no longer renews. */
-export interface EndedLease extends Pick<RevokeFlags, 'lost' | 'blocked'> {
+export interface EndedLease extends Pick<RevokeFlags, 'lost' | 'blocked' | 'canceled'> {
   readonly id: LeaseId;
   /** The end of the longest lock-delay, on the client's clock. */
   readonly revocableAt: number;
@@ -38,6 +38,8 @@ export class LeaseLocks {
   /** True once a request with a lock-delay has used the lease. Its grant can arrive after a revocation was sent. */
   mayDelay = false;
   readonly #delays = new Map<string, number>();
+  /** The requests that have not been granted. */
+  readonly #waits = new Map<string, 'waiting' | 'timedOut'>();
 
   get isEmpty(): boolean {
     return this.#delays.size === 0;
@@ -49,6 +51,13 @@ export class LeaseLocks {
 
   add(attempt: string): void {
     this.#delays.set(attempt, 0);
+    this.#waits.set(attempt, 'waiting');
+  }
+
+  /** @internal @hidden Records how the wait of a request has ended. */
+  endWait(attempt: string, end: 'granted' | 'timedOut'): void {
+    if (end === 'granted') this.#waits.delete(attempt);
+    else this.#waits.set(attempt, end);
   }
 
   setDelay(attempt: string, ms: number): void {
@@ -57,11 +66,13 @@ export class LeaseLocks {
 
   delete(attempt: string): void {
     this.#delays.delete(attempt);
+    this.#waits.delete(attempt);
   }
 
   toEnded(id: LeaseId, now: number): EndedLease {
     const undelayed = [...this.#delays].flatMap(([attempt, ms]) => (ms === 0 ? attempt : []));
-    return { id, revocableAt: now + withDrift(this.longestDelayMs), undelayed };
+    const isCanceled = this.#waits.size > 0 && ![...this.#waits.values()].includes('timedOut');
+    return { id, revocableAt: now + withDrift(this.longestDelayMs), undelayed, ...(isCanceled && { canceled: true }) };
   }
 }
 
@@ -146,8 +157,9 @@ export class LeaseRevoker {
     await Promise.all([...this.#releaseUndelayed(lease, options), this.#deleteKeys(lease.id, options)]);
   }
 
-  #releaseUndelayed({ undelayed, lost }: EndedLease, options: CallOptions): readonly Promise<boolean>[] {
-    return undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, '', lost && { lost }), options));
+  #releaseUndelayed({ undelayed, lost, canceled }: EndedLease, options: CallOptions): readonly Promise<boolean>[] {
+    const flags = lost ? { lost } : canceled && { canceled };
+    return undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, '', flags), options));
   }
 
   async #deleteKeys(id: LeaseId, options: CallOptions): Promise<void> {

@@ -58,6 +58,8 @@ export interface RevokeFlags {
   readonly lost?: true | undefined;
   /** The client was connected at the loss, as behind a blocked event loop, so the work under the lease counts as failed. */
   readonly blocked?: true | undefined;
+  /** The lease has waiters, and none has timed out, so the cluster does not count their locks as blocked. */
+  readonly canceled?: true | undefined;
   /**
    * Set for another client's lease. The cluster then applies the lock-delays of the lease's holders. If an older member
    * prevents that, the function is called, and the lease is revoked without them.
@@ -67,7 +69,7 @@ export interface RevokeFlags {
 
 export function leaseRevoke(
   id: LeaseId,
-  { lost, blocked, onNoDelay }: RevokeFlags = {},
+  { lost, blocked, canceled, onNoDelay }: RevokeFlags = {},
 ): Request<{ readonly revision: Revision }> {
   const forced = onNoDelay && true;
   const build = (): ReturnType<typeof leaseRevoke> => {
@@ -77,7 +79,7 @@ export function leaseRevoke(
   return {
     kind: 'leaseRevoke',
     isWrite: true,
-    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced, lost, blocked }).finish()),
+    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced, lost, blocked, canceled }).finish()),
     decode: readPut,
     ...(forced && { fallback: { codes: () => ['UNIMPLEMENTED'], isBarrier: () => false, build } }),
   };
@@ -86,9 +88,11 @@ export function leaseRevoke(
 /** Revokes a lease and applies the lock-delays of its holders, or else fails with UNIMPLEMENTED. */
 export function delayingRevoke(
   id: LeaseId,
-  { lost, blocked }: RevokeFlags = {},
+  { lost, blocked, canceled }: RevokeFlags = {},
 ): Request<{ readonly revision: Revision }> {
-  const body = bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true, lost, blocked }).finish());
+  const body = bufferFrom(
+    LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true, lost, blocked, canceled }).finish(),
+  );
   return { kind: 'leaseRevoke', isWrite: true, body, decode: readPut, needsLevel7: true };
 }
 

@@ -85,6 +85,72 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     expect(await findings()).toMatchObject([{ code: 'lock-blocked', subjects: [{ name: 'shop/mutex/late' }] }]);
   });
 
+  it('is reported for scripts that close their client or revoke their lease after the timeout', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const [holder, other] = [await client('holder'), await client('other')];
+    for (const name of ['closed', 'expiring', 'revoked']) await holder.mutex(name).acquire();
+    await keepRequesting(clock, 80_000, async () => {
+      const [first, second] = [await client('first'), await client('second')];
+      const lease = await other.lease.grant({ ttl: 20_000 });
+      inBackground(
+        first
+          .mutex('closed')
+          .acquire({ timeout })
+          .finally(() => first.close()),
+      );
+      inBackground(
+        second
+          .mutex('expiring')
+          .acquire({ timeout, duration: 30_000 })
+          .finally(() => second.close()),
+      );
+      inBackground(
+        other
+          .mutex('revoked')
+          .acquire({ timeout, lease })
+          .finally(() => lease.revoke()),
+      );
+    });
+    const names = (await findings()).flatMap(({ subjects = [] }) => subjects.map(({ name }) => name));
+    expect(names.sort()).toEqual(['shop/mutex/closed', 'shop/mutex/expiring', 'shop/mutex/revoked']);
+  });
+
+  it.each(['cron/nightly', 'feed/import', 'election/count'])('is reported for the REST lock %s', async (name) => {
+    const { client, clock, findings, url } = await startTimedMember();
+    const holder = await client('holder', '');
+    await holder.mutex(name).acquire();
+    const waiting = async () => (await holder.locks.query()).pending.length;
+    for (let count = 0; count < 5; count += 1) {
+      const response = fetch(`${url}/locks/${name}?wait=3`, { method: 'POST' });
+      await expect.poll(() => clock.advance(10).then(waiting)).toBe(1);
+      await clock.advance(20_000);
+      expect((await response).status).toBe(409);
+    }
+    expect(await findings()).toMatchObject([{ code: 'lock-blocked', subjects: [{ name: `mutex/${name}` }] }]);
+  });
+
+  it('is not reported for standby instances that close with a held lock-delay, or after they have canceled', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    await (await client('holder')).mutex('long').acquire();
+    await keepRequesting(clock, 80_000, async () => {
+      const [canceling, delaying, expiring] = [await client('a'), await client('b'), await client('c')];
+      const stop = new AbortController();
+      inBackground(
+        canceling
+          .mutex('long')
+          .acquire({ signal: stop.signal })
+          .finally(() => canceling.close()),
+      );
+      inBackground(expiring.mutex('long').acquire({ duration: 30_000 }));
+      const lease = await delaying.lease.grant({ ttl: 20_000 });
+      await delaying.mutex(`own/${lease.id}`).acquire({ lease, lockDelay: 1_000 });
+      inBackground(delaying.mutex('long').acquire({ lease }));
+      clock.setTimer(() => stop.abort(), timeout);
+      for (const standby of [delaying, expiring]) clock.setTimer(() => void standby.close(), timeout);
+    });
+    expect(await findings()).toEqual([]);
+  });
+
   it('is not reported for a healthy cron run that takes longer than its interval', async () => {
     const { client, clock, metrics } = await startTimedMember();
     const run = () => new Promise<void>((resolve) => clock.setTimer(resolve, 600_000));

@@ -27,6 +27,7 @@ import { LockDuration, remainingMsOf, validityFor } from './lock-duration.js';
 import type { LockDeps } from './own-locks.js';
 import type { RequestedDuration } from './owned-locks.js';
 import { LockLeaseUse } from './release.js';
+import { isTimeout } from './timeout-reason.js';
 
 /** A call fails after this many grants that had expired before the client could use them. */
 const LATE_GRANTS_MAX = 3;
@@ -85,6 +86,7 @@ export class ExpiringAcquire {
       else use?.end(true);
       return grant;
     } catch (error) {
+      if (isTimeout(error)) use?.lease.locks.endWait(attempt.id, 'timedOut');
       if (isQuorateError(error, 'LEASE_NOT_FOUND')) use?.end(false);
       else if (attempt.mayExist) this.#abandon(attempt, use, withdrawalOf(attempt, error));
       else use?.end(true);

@@ -302,6 +302,7 @@ async function attemptOnce(
       use.end(true);
       return null;
     }
+    lease.locks.endWait(id, 'granted');
     const { response, hasWaited } = granted;
     const { token, slots, change, entries } = response;
     const values =
@@ -337,6 +338,7 @@ async function attemptOnce(
     spec.turn?.rejoin();
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
       if (attempt.mayExist) {
+        if (isTimeout(error)) lease.locks.endWait(id, 'timedOut');
         const released = releaseAbandoned(deps, id, use, withdrawalOf(attempt, error));
         // A call whose wrapper has canceled the wait succeeds without the lock, and its process may then exit at once.
         if (spec.whileCrowded !== undefined && isQuorateError(error, 'CANCELED')) {

@@ -74,7 +74,14 @@ export interface LeaseRevokeRequest {
     | boolean
     | undefined;
   /** Quorate extension, with `lost`: the client was connected, so no outage explains the expiry. Since 0.10.0. */
-  blocked?: boolean | undefined;
+  blocked?:
+    | boolean
+    | undefined;
+  /**
+   * Quorate extension for session streams: the lease has waiters that leave for another reason than a timeout, so their
+   * locks do not count as blocked. Since 0.10.0.
+   */
+  canceled?: boolean | undefined;
 }
 
 /** Confirms that the lease and its keys were deleted. */
@@ -388,7 +395,7 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
 };
 
 function createBaseLeaseRevokeRequest(): LeaseRevokeRequest {
-  return { ID: 0n, forced: undefined, lost: undefined, blocked: undefined };
+  return { ID: 0n, forced: undefined, lost: undefined, blocked: undefined, canceled: undefined };
 }
 
 export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
@@ -407,6 +414,9 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     }
     if (message.blocked !== undefined) {
       writer.uint32(8016).bool(message.blocked);
+    }
+    if (message.canceled !== undefined) {
+      writer.uint32(8024).bool(message.canceled);
     }
     return writer;
   },
@@ -456,6 +466,14 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
             message.blocked = reader.bool();
             continue;
           }
+          case 1003: {
+            if (tag !== 8024) {
+              break;
+            }
+
+            message.canceled = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -477,6 +495,7 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     message.forced = object.forced ?? undefined;
     message.lost = object.lost ?? undefined;
     message.blocked = object.blocked ?? undefined;
+    message.canceled = object.canceled ?? undefined;
     return message;
   },
 };

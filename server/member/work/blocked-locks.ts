@@ -2,7 +2,7 @@
  * Finds the locks whose requests keep timing out behind one holder. Each withdrawal of a waiter is a log entry, so every
  * member sees the timeouts of all clients, also those of older releases and of the REST API. A try-lock never waits.
  */
-import { isRestAlias, REST_ATTEMPT_PREFIX } from '#common/lock-names.js';
+import { isRestAlias } from '#common/lock-names.js';
 import { BLOCKED_MS, SERIES_GAP_MS } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
@@ -44,16 +44,16 @@ export class BlockedLocks {
   }
 
   /**
+   * A revocation counts too, because a script that exits after a timeout revokes its lease before it has sent the release.
    * Clients up to 0.9.0 and the REST API do not distinguish a timeout from a cancellation. Their standby instances withdraw
    * one after the other in a rolling deploy, but all waited before the first one left. So only later arrivals extend a series.
    */
   withdrawn(waiter: GrantEntry, command: Command): void {
-    const isRest = waiter.attempt.startsWith(REST_ATTEMPT_PREFIX);
-    const mayBeTimeout = command.kind === 'grantRelease' ? command.isCanceled !== true : isRest;
-    if (!mayBeTimeout || PATIENT_RECIPES.includes(recipeOfLock(waiter.names[0] ?? ''))) return;
+    if ('isCanceled' in command && command.isCanceled) return;
     for (const name of waiter.names) {
+      if (isRestAlias(name, waiter) || PATIENT_RECIPES.includes(recipeOfLock(name))) continue;
       const holder = this.#blockerOf(name);
-      if (holder === undefined || isRestAlias(name, waiter)) continue;
+      if (holder === undefined) continue;
       const series = this.#seriesOf(name, holder);
       series.count += 1;
       if (waiter.place > series.lastPlace) series.lastAt = this.#deps.clock.now();

@@ -250,16 +250,17 @@ function expiredFromWire(lease: wire.LeaseGranted): ExpiredLease {
   return { ...grantedFromWire(lease), ...(silentMs !== undefined && { silentMs }) };
 }
 
-function revokeToWire({ id, isForced, isLost, wasBlocked }: LeaseRevokeCommand): wire.LeaseRevokeCommand {
-  return { id, isForced: isForced === true, isLost, wasBlocked };
+function revokeToWire({ id, isForced, isLost, wasBlocked, isCanceled }: LeaseRevokeCommand): wire.LeaseRevokeCommand {
+  return { id, isForced: isForced === true, isLost, wasBlocked, isCanceled };
 }
 
-function revokeFromWire({ id, isForced, isLost, wasBlocked }: wire.LeaseRevokeCommand): Command {
+function revokeFromWire({ id, isForced, isLost, wasBlocked, isCanceled }: wire.LeaseRevokeCommand): Command {
   return {
     kind: 'leaseRevoke',
     id,
     ...(isForced && { isForced }),
     ...(isLost && { isLost }),
     ...(wasBlocked && { wasBlocked }),
+    ...(isCanceled && { isCanceled }),
   };
 }

@@ -237,9 +237,10 @@ export class SessionRequests {
           outageGraceMs: operation.value.outageGraceMs,
         });
       case 'leaseRevoke': {
-        const { ID: id, forced, lost, blocked } = operation.value;
+        const { ID: id, forced, lost, blocked, canceled } = operation.value;
         const command = forced ? this.#deps.sessions.forcedRevokeCommand(id) : ({ kind: 'leaseRevoke', id } as const);
-        return lost ? { ...command, isLost: true, ...(blocked && { wasBlocked: true }) } : command;
+        if (lost) return { ...command, isLost: true, ...(blocked && { wasBlocked: true }) };
+        return canceled ? { ...command, isCanceled: true } : command;
       }
       case 'grantAcquire':
         return acquireFrom(operation.value);

@@ -204,6 +204,8 @@ export interface LeaseRevokeCommand extends LossReport {
   readonly isForced?: true;
   /** With `isLost`: the client was connected, so no outage explains the expiry. */
   readonly wasBlocked?: true;
+  /** The lease's waiters leave for another reason than a timeout. */
+  readonly isCanceled?: true;
 }
 
 /** Identifies a lease unambiguously, even if its ID is reused later. */

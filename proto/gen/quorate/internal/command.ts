@@ -580,7 +580,11 @@ export interface LeaseRevokeCommand {
     | boolean
     | undefined;
   /** With `is_lost`: the client was connected. It affects only findings, so it needs no feature level. */
-  wasBlocked?: boolean | undefined;
+  wasBlocked?:
+    | boolean
+    | undefined;
+  /** The lease's waiters leave for another reason than a timeout. It affects only findings, so it needs no feature level. */
+  isCanceled?: boolean | undefined;
 }
 
 /** Deletes leases that have expired by the leader's clock. Each lease's keys are deleted in a separate revision. */
@@ -3497,7 +3501,7 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
 };
 
 function createBaseLeaseRevokeCommand(): LeaseRevokeCommand {
-  return { id: 0n, isForced: false, isLost: undefined, wasBlocked: undefined };
+  return { id: 0n, isForced: false, isLost: undefined, wasBlocked: undefined, isCanceled: undefined };
 }
 
 export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
@@ -3516,6 +3520,9 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     }
     if (message.wasBlocked !== undefined) {
       writer.uint32(32).bool(message.wasBlocked);
+    }
+    if (message.isCanceled !== undefined) {
+      writer.uint32(40).bool(message.isCanceled);
     }
     return writer;
   },
@@ -3565,6 +3572,14 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
             message.wasBlocked = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isCanceled = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3586,6 +3601,7 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
     message.isForced = object.isForced ?? false;
     message.isLost = object.isLost ?? undefined;
     message.wasBlocked = object.wasBlocked ?? undefined;
+    message.isCanceled = object.isCanceled ?? undefined;
     return message;
   },
 };
