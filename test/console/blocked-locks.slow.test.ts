@@ -14,6 +14,11 @@ async function keepRequesting(clock: TestClock, ms: number, request: () => Promi
   }
 }
 
+/** Calls `cleanUp` as soon as `request` has failed, like a script that exits then. */
+function afterFailure(request: Promise<unknown>, cleanUp: () => Promise<void>): void {
+  inBackground(request.catch(cleanUp));
+}
+
 describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
   it('is reported after a minute behind one holder, until the command in the advice has released it', async () => {
     const { client, clock, findings, metrics, screen, ctl } = await startTimedMember();
@@ -92,24 +97,9 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     await keepRequesting(clock, 80_000, async () => {
       const [first, second] = [await client('first'), await client('second')];
       const lease = await other.lease.grant({ ttl: 20_000 });
-      inBackground(
-        first
-          .mutex('closed')
-          .acquire({ timeout })
-          .finally(() => first.close()),
-      );
-      inBackground(
-        second
-          .mutex('expiring')
-          .acquire({ timeout, duration: 30_000 })
-          .finally(() => second.close()),
-      );
-      inBackground(
-        other
-          .mutex('revoked')
-          .acquire({ timeout, lease })
-          .finally(() => lease.revoke()),
-      );
+      afterFailure(first.mutex('closed').acquire({ timeout }), () => first.close());
+      afterFailure(second.mutex('expiring').acquire({ timeout, duration: 30_000 }), () => second.close());
+      afterFailure(other.mutex('revoked').acquire({ timeout, lease }), () => lease.revoke());
     });
     const names = (await findings()).flatMap(({ subjects = [] }) => subjects.map(({ name }) => name));
     expect(names.sort()).toEqual(['shop/mutex/closed', 'shop/mutex/expiring', 'shop/mutex/revoked']);
@@ -135,12 +125,7 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     await keepRequesting(clock, 80_000, async () => {
       const [canceling, delaying, expiring] = [await client('a'), await client('b'), await client('c')];
       const stop = new AbortController();
-      inBackground(
-        canceling
-          .mutex('long')
-          .acquire({ signal: stop.signal })
-          .finally(() => canceling.close()),
-      );
+      afterFailure(canceling.mutex('long').acquire({ signal: stop.signal }), () => canceling.close());
       inBackground(expiring.mutex('long').acquire({ duration: 30_000 }));
       const lease = await delaying.lease.grant({ ttl: 20_000 });
       await delaying.mutex(`own/${lease.id}`).acquire({ lease, lockDelay: 1_000 });

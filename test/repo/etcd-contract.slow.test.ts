@@ -62,6 +62,7 @@ const extensions = [
   'message etcdserverpb.LeaseRevokeRequest 1000 forced bool in _forced',
   'message etcdserverpb.LeaseRevokeRequest 1001 lost bool in _lost',
   'message etcdserverpb.LeaseRevokeRequest 1002 blocked bool in _blocked',
+  'message etcdserverpb.LeaseRevokeRequest 1003 canceled bool in _canceled',
   'message etcdserverpb.LeaseGrantRequest 1000 outage_grace_ms uint32 in _outage_grace_ms',
   'message etcdserverpb.LeaseGrantResponse 1000 outage_grace_ms uint32 in _outage_grace_ms',
   'message etcdserverpb.LeaseKeepAliveRequest 1000 binding etcdserverpb.LeaseBinding in _binding',

@@ -337,15 +337,8 @@ async function attemptOnce(
   } catch (error) {
     spec.turn?.rejoin();
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
-      if (attempt.mayExist) {
-        if (isTimeout(error)) lease.locks.endWait(id, 'timedOut');
-        const released = releaseAbandoned(deps, id, use, withdrawalOf(attempt, error));
-        // A call whose wrapper has canceled the wait succeeds without the lock, and its process may then exit at once.
-        if (spec.whileCrowded !== undefined && isQuorateError(error, 'CANCELED')) {
-          const timeout = Math.max(1, Math.min(deps.timeoutMs, deadlineAt - deps.clock.now()));
-          await withTimeout(deps.clock, { signal: attempt.signal, timeout }, released).catch(() => undefined);
-        }
-      } else use.end(true);
+      const releasing = withdraw(deps, attempt, use, error);
+      if (releasing !== undefined) await releasing;
       // A closing client ends its leases, and no new lease would follow.
       if (isQuorateError(error, 'LEASE_LOST') && options.lease === undefined) deps.tasks.assertMayStart();
       throw error;
@@ -354,6 +347,21 @@ async function attemptOnce(
     use.end(false);
     throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended`, cause: error });
   }
+}
+
+/** Releases a failed attempt in the background. Returns a promise if the call must wait for that release. */
+function withdraw(deps: GrantDeps, attempt: Attempt, use: LockLeaseUse, error: unknown): Promise<void> | undefined {
+  const { id, spec, signal, deadlineAt } = attempt;
+  if (!attempt.mayExist) {
+    use.end(true);
+    return undefined;
+  }
+  if (isTimeout(error)) use.lease.locks.endWait(id, 'timedOut');
+  const released = releaseAbandoned(deps, id, use, withdrawalOf(attempt, error));
+  // A call whose wrapper has canceled the wait succeeds without the lock, and its process may then exit at once.
+  if (spec.whileCrowded === undefined || !isQuorateError(error, 'CANCELED')) return undefined;
+  const timeout = Math.max(1, Math.min(deps.timeoutMs, deadlineAt - deps.clock.now()));
+  return withTimeout(deps.clock, { signal, timeout }, released).catch(() => undefined);
 }
 
 /** Members count the waiters that time out, to find overloaded and blocked locks. */

@@ -159,7 +159,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     name: 'abandoned attempt not released',
     test: { file: 'test/client/recipes/locks/abandoned.test.ts', title: 'withdraws a waiter' },
     hazard: "The attempt's shared lease stays alive, so the attempt blocks the queue forever.",
-    replacements: [{ file: ACQUIRE, find: 'if (attempt.mayExist) {', replace: 'if (attempt.mayExist && false) {' }],
+    replacements: [{ file: ACQUIRE, find: 'if (!attempt.mayExist) {', replace: 'if (true) {' }],
   },
   {
     name: 'unconfirmed release left to lease expiry',
