@@ -9,12 +9,14 @@ import type { TableFile } from './table-cursor.js';
 
 const LOG = /^(\d+)\.log$/;
 const TABLE = /^(\d+)\.(?:ldb|sst)$/;
+const MANIFEST = /^MANIFEST-(\d+)$/;
 const MANIFEST_NAME = /^(MANIFEST-(\d+))\n$/;
 
-/** The names of the WAL and table files, by file number. The engines never reuse a number. */
+/** The names of the WAL, table and manifest files, by file number. The engines never reuse a number. */
 export interface FolderNames {
   readonly logs: ReadonlyMap<number, string>;
   readonly tables: ReadonlyMap<number, string>;
+  readonly manifests: ReadonlyMap<number, string>;
 }
 
 export class EngineFolder {
@@ -88,7 +90,7 @@ export class EngineFolder {
 }
 
 function classify(names: readonly string[]): FolderNames {
-  return { logs: numbered(names, LOG), tables: numbered(names, TABLE) };
+  return { logs: numbered(names, LOG), tables: numbered(names, TABLE), manifests: numbered(names, MANIFEST) };
 }
 
 function numbered(names: readonly string[], pattern: RegExp): Map<number, string> {

@@ -1,6 +1,6 @@
 /** Checks whether the directory, the lock file and the manifest at an open engine's path are still that engine's own. */
 import { join } from 'node:path';
-import type { EngineFolder } from './engine-folder.js';
+import type { EngineFolder, FolderNames } from './engine-folder.js';
 import { HeldPath } from './held-path.js';
 import type { SyncMark } from './sync-mark.js';
 
@@ -45,6 +45,12 @@ export class HeldStore {
   /** Whether the lock file was deleted or replaced, so that it no longer keeps other processes out. */
   get hasLostLock(): boolean {
     return typeof this.#lock?.find() === 'string';
+  }
+
+  /** Whether a listing of the directory gives a reason to call `isOpenedElsewhere`, which costs a read. */
+  hasNewerManifest({ manifests }: FolderNames): boolean {
+    const own = this.#manifest;
+    return own !== undefined && [...manifests.keys()].some((number) => number > own.number);
   }
 
   /** Whether another process has opened the store since this engine did. */

@@ -3,20 +3,22 @@
  * to a deleted file succeed, and the data is gone at the next start. It also creates and deletes files by their path, and
  * so destroys the data in a directory that has replaced its own, or that another process has opened.
  */
-import type { BigIntStats } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers';
 import { isMissing, systemErrorCode } from '../../files.js';
 import { EngineError } from '../engine.js';
 import { corruptionError, lostFiles } from './corruption.js';
-import type { EngineFolder } from './engine-folder.js';
+import type { EngineFolder, FolderNames } from './engine-folder.js';
 import { HeldPath } from './held-path.js';
 import type { HeldStore } from './held-store.js';
 import { HEADER_BYTES, startsWithHole } from './wal-records.js';
 
 /** A listing of the directory can miss the WAL while the engine rotates it, so one listing proves nothing. */
 const LISTINGS_MAX = 3;
-/** The size from which a hole at the start of a file can cover a whole block of the file system. */
-const FIRST_HOLE_CHECK_BYTES = 4_096;
+/** The usual block of a file system. A smaller hole does not change the status of a file. */
+const BLOCK_BYTES = 4_096;
+/** The unit in which `stat` counts allocated blocks. */
+const STAT_BLOCK_BYTES = 512;
 
 export interface WalDamage {
   /** The number of the WAL file. */
@@ -24,13 +26,15 @@ export interface WalDamage {
   readonly cause: 'renamed or deleted' | 'replaced' | 'emptied or truncated' | 'emptied or replaced';
 }
 
+interface FileBytes {
+  readonly size: number;
+  readonly allocated: number;
+}
+
 interface HeldWal {
   readonly file: HeldPath;
-  /** The size and the allocated blocks at the last check. */
-  size: number;
-  blocks: bigint;
-  /** The size at which the next check reads the start of the file. */
-  holeCheckAt: number;
+  /** The result of the last check. */
+  bytes: FileBytes;
   /** Whether a write has begun while the file was held. */
   isWritten: boolean;
 }
@@ -59,9 +63,10 @@ export class LiveWal {
       try {
         if (this.#isInPlace()) return;
         if (this.#store.isReplaced) continue;
-        if (this.#store.isOpenedElsewhere())
+        const names = this.#folder.namesSync();
+        if (this.#store.hasNewerManifest(names) && this.#store.isOpenedElsewhere())
           throw corruptionError(`another process has opened the files in ${this.#folder.path} while they were in use`);
-        if (this.#followNewest()) return;
+        if (this.#followNewest(names)) return;
         if (listings < LISTINGS_MAX || this.#store.ownManifest() === undefined) continue;
         this.damage = { number: this.#number, cause: 'renamed or deleted' };
         return;
@@ -78,7 +83,7 @@ export class LiveWal {
     this.check();
     const wal = this.#wal;
     if (wal === undefined) return;
-    if (wal.isWritten && wal.size === 0 && this.#isNewest())
+    if (wal.isWritten && wal.bytes.size === 0 && this.#isNewest())
       this.damage ??= { number: this.#number, cause: 'emptied or replaced' };
     wal.isWritten = true;
   }
@@ -99,15 +104,30 @@ export class LiveWal {
     const wal = this.#wal;
     const found = wal?.file.find();
     if (wal === undefined || typeof found !== 'object') return false;
-    if (wasTruncated(wal, found)) this.damage = { number: this.#number, cause: 'emptied or truncated' };
-    wal.size = Number(found.size);
-    wal.blocks = found.blocks;
+    const before = wal.bytes;
+    const now = { size: Number(found.size), allocated: Number(found.blocks) * STAT_BLOCK_BYTES };
+    wal.bytes = now;
+    if (now.size < before.size) this.#recordTruncation();
+    else if (mayHaveNewHole(before, now)) this.#checkStart(wal);
+    // From now on, a hole covers a block. One read outside the write rules out a smaller hole from an earlier truncation.
+    else if (before.size < BLOCK_BYTES && now.size >= BLOCK_BYTES) setImmediate(() => this.#checkStart(wal));
     return true;
   }
 
+  #checkStart(wal: HeldWal): void {
+    try {
+      if (wal === this.#wal && startsWithHole(wal.file.readStart(HEADER_BYTES))) this.#recordTruncation();
+    } catch {
+      // A failed read proves no damage, and the periodic check repeats it.
+    }
+  }
+
+  #recordTruncation(): void {
+    this.damage = { number: this.#number, cause: 'emptied or truncated' };
+  }
+
   /** The engine itself deletes a WAL only after it has created one with a higher number. */
-  #followNewest(): boolean {
-    const { logs } = this.#folder.namesSync();
+  #followNewest({ logs }: FolderNames): boolean {
     const number = [...logs.keys()].reduce((a, b) => Math.max(a, b), this.#number);
     const name = logs.get(number);
     if (name === undefined) return false;
@@ -116,7 +136,7 @@ export class LiveWal {
     const file = new HeldPath(join(this.#folder.path, name));
     this.close();
     this.#number = number;
-    this.#wal = { file, size: 0, blocks: 0n, holeCheckAt: FIRST_HOLE_CHECK_BYTES, isWritten: false };
+    this.#wal = { file, bytes: { size: 0, allocated: 0 }, isWritten: false };
     return true;
   }
 
@@ -130,13 +150,13 @@ export class LiveWal {
 }
 
 /**
- * The engine continues at its old offset in an emptied file, so one write restores the size. The file then has fewer
- * blocks than before, unless that write has doubled its size. Only these two cases cost a read.
+ * The engine continues at its old offset in an emptied file, so one write restores the size and leaves a hole. The file
+ * has then lost blocks, or has become sparse. Compression has the same effect, so only a read can confirm the hole.
  */
-function wasTruncated(wal: HeldWal, found: BigIntStats): boolean {
-  const size = Number(found.size);
-  if (size < wal.size) return true;
-  if (found.blocks >= wal.blocks && size < wal.holeCheckAt) return false;
-  wal.holeCheckAt = 2 * size;
-  return startsWithHole(wal.file.readStart(HEADER_BYTES));
+function mayHaveNewHole(before: FileBytes, now: FileBytes): boolean {
+  return now.allocated < before.allocated || (isSparse(now) && !isSparse(before));
+}
+
+function isSparse({ size, allocated }: FileBytes): boolean {
+  return allocated < size;
 }

@@ -2,7 +2,7 @@
  * Checks that the files from which an open engine would restart are complete and accessible. It reads no table, and 7 bytes
  * of each WAL.
  */
-import { access, constants, open, readdir, readFile, stat } from 'node:fs/promises';
+import { access, constants, open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { replaceFile } from '#common/platform/replace-file.js';
 import { ifExists, isDenied, syncDirectoryEntries } from '../../files.js';
@@ -65,7 +65,7 @@ export class RestartFiles {
     const current = join(path, 'CURRENT');
     const text = (await ifExists(readFile(current, 'latin1'))) ?? '';
     if (text !== '') return undefined;
-    const manifests = (await readdir(path)).filter((name) => /^MANIFEST-\d+$/.test(name));
+    const manifests = [...(await this.#folder.names()).manifests.values()];
     if (manifests.length !== 1) return undefined;
     await replaceFile(current, `${manifests[0]}\n`);
     await syncDirectoryEntries(path);

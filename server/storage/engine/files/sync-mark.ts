@@ -31,6 +31,7 @@ export interface Synced {
 export class SyncMark {
   readonly #path: string;
   #descriptor: number | undefined;
+  #inode: bigint | undefined;
 
   constructor(folder: string) {
     this.#path = join(folder, FILE);
@@ -54,7 +55,10 @@ export class SyncMark {
   isReplaced(): boolean {
     if (this.#descriptor === undefined) return false;
     const found = statSync(this.#path, { bigint: true, throwIfNoEntry: false });
-    return found !== undefined && found.ino !== fstatSync(this.#descriptor, { bigint: true }).ino;
+    if (found === undefined || found.ino === this.#inode) return false;
+    // Some file systems renumber their inodes, so the open file must confirm a difference.
+    this.#inode = fstatSync(this.#descriptor, { bigint: true }).ino;
+    return found.ino !== this.#inode;
   }
 
   close(): void {
