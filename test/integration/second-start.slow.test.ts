@@ -1,9 +1,9 @@
 /** A start checks its ports before it opens a store on which a member may be running. */
 import { once } from 'node:events';
 import { readdirSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createServer, Server } from 'node:net';
 import { join } from 'node:path';
-import { describe, it } from 'vitest';
+import { describe, it, vi } from 'vitest';
 import { ENGINES } from '../server/storage/member-kit.js';
 import { createConfig } from '../../server/config/config.js';
 import { startServer } from '../../server/server.js';
@@ -47,6 +47,19 @@ describe.concurrent('the second start of a running member', () => {
     rmSync(join(site.folder, 'a', 'classic-level', 'LOCK'));
     const second = startServer(createConfig({ ...own, name: 'a', 'data-dir': join(site.folder, 'a') }));
     await context.expect(second).rejects.toMatchObject({ reason: 'cannotListen' });
+  });
+
+  it('is ruled out without opening the client port, for which a script may wait', async (context) => {
+    const site = await machines(context);
+    const clientUrl = await url();
+    const own = { ...ALONE, 'listen-client-urls': clientUrl };
+    await site.start('a', own);
+    await site.stop('a');
+    const listen = vi.spyOn(Server.prototype, 'listen');
+    context.onTestFinished(() => listen.mockRestore());
+    await site.start('a', own);
+    const port = Number(new URL(clientUrl).port);
+    context.expect(listen.mock.calls.filter(([address]) => address.port === port)).toHaveLength(1);
   });
 
   it('is not assumed for an empty directory, whose member needs its client port only after it has joined', async (context) => {

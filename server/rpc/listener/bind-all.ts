@@ -1,7 +1,7 @@
 /** Binds the listen URLs of a client, peer or metrics port. */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { type AddressInfo, createServer, type Server } from 'node:net';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { type EndpointUrl, endpointUrl, ipv6AddressOf, type ListenAddress, schemeOf } from '../../lib/endpoint-url.js';
 import { type Logger, silentLogger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
@@ -12,6 +12,9 @@ import { listenOnSocket, removeStaleSocket } from './unix-socket.js';
  * would drop the packets of a fleet that connects at once, and each client would retransmit after seconds.
  */
 const LISTEN_BACKLOG = 65_535;
+
+/** A local address accepts or refuses a connection at once, unless a firewall drops it. */
+const DIAL_TIMEOUT_MS = 200;
 
 /** A listen address could not be bound. `cause` is the system error. */
 export class ListenError extends Error {
@@ -71,9 +74,9 @@ export async function findUrlInUse(endpoints: readonly EndpointUrl[]): Promise<L
     const servers: Server[] = [];
     const create = (): Server => createServer((socket) => socket.destroy());
     try {
-      // A script may wait for the socket file, so the check must not create it.
+      // A script may wait for the socket file or the port, so the check must not open a free one.
       if (endpoint.path !== undefined) await removeStaleSocket(endpoint.path);
-      else if (endpoint.port !== 0)
+      else if (endpoint.port !== 0 && (await mayHaveListener(endpoint)))
         await bindFirst(endpoint, { logger: silentLogger, create, onBound: (server) => servers.push(server) });
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return listenError(endpoint, error);
@@ -81,6 +84,20 @@ export async function findUrlInUse(endpoints: readonly EndpointUrl[]): Promise<L
     for (const server of servers) await once(server.close(), 'close');
   }
   return undefined;
+}
+
+/** Only binding proves a listener, because a proxy or a NAT rule can also accept the connection. */
+async function mayHaveListener({ host, port }: EndpointUrl): Promise<boolean> {
+  const socket = connect({ host, port }).on('error', () => undefined);
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(DIAL_TIMEOUT_MS) });
+    // A socket can connect to itself at a free port. Without a reset, it would block that port in TIME_WAIT.
+    socket.resetAndDestroy();
+    return true;
+  } catch (error) {
+    socket.destroy();
+    return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED';
+  }
 }
 
 function listenError({ path, host, port }: EndpointUrl, cause: unknown): ListenError {
