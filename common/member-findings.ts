@@ -7,8 +7,8 @@
 /** The reason with which a stopped member refuses its peers' streams. They report it as the problem of that peer. */
 export const OTHER_HISTORY = "this member's log has another history than its cluster's";
 
-/** The reason with which a process that has not joined or bootstrapped a cluster yet refuses its peers' streams. */
-export const NO_MEMBER_YET = 'no member yet';
+/** The reason with which a starting member with an empty data directory refuses its peers' streams. */
+export const NO_DATA = 'no member yet, and no data';
 
 /** The code of the advisory about a member with the data of an earlier cluster. `doctor` reports it as critical. */
 export const DATA_LEFT_BEHIND = 'data-left-behind';

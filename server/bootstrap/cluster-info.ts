@@ -1,5 +1,6 @@
 /** Serves and fetches cluster descriptions (cluster id and members) on the peer port, before the Raft node runs. */
 import type { DescribeRequest, Hello } from '@quorate/proto/quorate/internal/peer.js';
+import { NO_DATA } from '#common/member-findings.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
@@ -19,7 +20,13 @@ type Describe = (request: DescribeRequest) => Description | string;
 
 /** The peer port of a starting member. It must be closed before the peer transport listens. */
 export class StartupPeerPort {
+  readonly #refusal: string | undefined;
   #server: BootstrapPeerServer | undefined;
+
+  /** `refusal` replaces the default reason with which the port refuses Raft streams. */
+  constructor(refusal?: string) {
+    this.#refusal = refusal;
+  }
 
   /** `onPeerHello` is called when a peer tries to open a Raft stream. Rejects with ListenError if an address is in use. */
   async open(
@@ -33,7 +40,8 @@ export class StartupPeerPort {
       const reply = describe(request);
       return typeof reply === 'string' ? reply : encodeDescription(reply);
     };
-    const server = new BootstrapPeerServer(encoded, { certificates, logger, clock: systemClock }, onPeerHello);
+    const deps = { certificates, logger, clock: systemClock };
+    const server = new BootstrapPeerServer(encoded, deps, onPeerHello, this.#refusal);
     await server.listen(endpoints);
     this.#server = server;
   }
@@ -44,7 +52,7 @@ export class StartupPeerPort {
   }
 }
 
-/** Keeps a `StartupPeerPort` open while `work` runs. */
+/** Keeps the peer port of a member without data open while `work` runs. */
 export async function withDescriptionServer<T>(
   endpoints: readonly EndpointUrl[],
   deps: Omit<PeerDeps, 'signal'>,
@@ -52,7 +60,7 @@ export async function withDescriptionServer<T>(
   work: () => Promise<T>,
   onPeerHello?: (hello: Hello) => void,
 ): Promise<T> {
-  const port = new StartupPeerPort();
+  const port = new StartupPeerPort(NO_DATA);
   await port.open(endpoints, deps, describe, onPeerHello);
   try {
     return await work();

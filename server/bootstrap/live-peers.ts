@@ -1,7 +1,7 @@
 /** Checks at startup whether any peer is running. */
 import { successionOf } from '#common/cluster-lineage.js';
 import type { ServerConfig } from '../config/config.js';
-import { fetchDescriptionFrom, type PeerDeps, withDescriptionServer } from './cluster-info.js';
+import { fetchDescriptionFrom, type PeerDeps, StartupPeerPort } from './cluster-info.js';
 import { memberName } from '../lib/member-name.js';
 import { choosePeerUrls } from '../membership/peers.js';
 import type { MemberInfo, MemberRecord } from '../state/model/result.js';
@@ -29,7 +29,9 @@ export async function findLivePeer(deps: LivePeerDeps): Promise<string | undefin
   const others = members.filter(({ id, isRemoved }) => id !== memberId && isRemoved !== true);
   if (others.length === 0) return undefined;
   const describe = (): Description => ({ clusterId, members, bootstrapDisks });
-  return withDescriptionServer(config.listenPeerUrls, deps, describe, async () => {
+  const port = new StartupPeerPort();
+  await port.open(config.listenPeerUrls, deps, describe);
+  try {
     const wait = new StartupWait(RETRY_MS, signal);
     for (const endMs = performance.now() + CHECK_MS; performance.now() < endMs; await wait.pause()) {
       const answers = await Promise.all(others.map((other) => isRunning(other, clusterId, deps)));
@@ -37,7 +39,9 @@ export async function findLivePeer(deps: LivePeerDeps): Promise<string | undefin
       if (there !== undefined) return there.name === '' ? memberName(there.id) : there.name;
     }
     return undefined;
-  });
+  } finally {
+    port.close();
+  }
 }
 
 /** Returns whether the peer responds, has data, and belongs to this cluster or to one that was forced from it. */

@@ -2,7 +2,10 @@
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, vi } from 'vitest';
+import { StartupPeerPort } from '../../server/bootstrap/cluster-info.js';
+import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
+import { silentLogger } from '../../server/lib/logger.js';
 import { restore } from '../../server/restore.js';
 import { runCtl } from '../ctl/fake-host.js';
 import { ALONE, machines, NAMES, read, write, writeUnderLock } from './machines.js';
@@ -14,6 +17,10 @@ const POD = { joinsByItself: true };
 async function votersAt(server: RunningServer): Promise<readonly string[]> {
   const { members } = await callMember(server, memberList, { linearizable: true });
   return members.flatMap(({ name, isLearner }) => (isLearner ? [] : [name])).sort();
+}
+
+async function doctorAt({ clientUrls }: RunningServer, ...flags: readonly string[]): Promise<string> {
+  return (await runCtl(['doctor', `--endpoints=${clientUrls[0]}`, '--timeout=60s', ...flags])).output;
 }
 
 describe.concurrent('disaster recovery', () => {
@@ -104,10 +111,42 @@ describe.concurrent('disaster recovery', () => {
     await write(c, 'kept');
     await site.stop('c');
     await site.erase('c');
-    const doctor = async () => (await runCtl(['doctor', `--endpoints=${a.clientUrls[0]}`, '--timeout=60s'])).output;
+    const doctor = () => doctorAt(a);
     site.start('c').catch(() => undefined);
     await expect.poll(doctor).toMatch(/warning: c is running without its data, and waits to join[^]*members replace/);
+    // Scripts for earlier releases match this code.
+    expect(await doctorAt(a, '-o', 'raw')).toContain('warning member-silent\n');
     await site.stop('c');
     await expect.poll(doctor).toContain('warning: c is unreachable');
+  });
+
+  it('doctor advises to start the members that are down, and to mount the data of those that wait', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    const [a, , c] = await Promise.all([site.start('a'), site.start('b'), site.start('c')]);
+    await write(c, 'kept');
+    await site.stop('b', 'c');
+    await site.erase('c');
+    site.start('c').catch(() => undefined);
+    await expect
+      .poll(() => doctorAt(a))
+      .toMatch(/; c \(running without its data\)[^]*do: start b\. Mount the volume of c, and restart it\. If/);
+  });
+
+  it('doctor does not take a member that loads its data for one without data', async (context) => {
+    const { expect } = context;
+    const site = await machines(context);
+    const [a, , c] = await Promise.all([site.start('a'), site.start('b'), site.start('c')]);
+    await write(c, 'kept');
+    await site.stop('c');
+    // A member of a restored cluster opens this port before it loads its data.
+    const port = new StartupPeerPort();
+    context.onTestFinished(() => port.close());
+    const { listenPeerUrls } = createConfig({ 'listen-peer-urls': site.urls.c });
+    await new Promise<unknown>((onHello) => {
+      void port.open(listenPeerUrls, { certificates: undefined, logger: silentLogger }, () => 'is starting', onHello);
+    });
+    await expect.poll(() => doctorAt(a, '-o', 'json')).toContain('no member yet');
+    expect(await doctorAt(a)).toContain('warning: c is unreachable');
   });
 });

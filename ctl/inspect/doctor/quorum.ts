@@ -1,6 +1,6 @@
 /** Availability checks: a missing leader, unreachable or unready members, and broken peer links. */
 import type { PeerReport } from '@quorate/client';
-import { NO_MEMBER_YET, OTHER_HISTORY, parseFinding } from '#common/member-findings.js';
+import { NO_DATA, OTHER_HISTORY, parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
@@ -11,7 +11,7 @@ import { SILENCE_MS } from './relay.js';
 /** The code of the finding that lists the running members whose client URLs cannot be dialed. */
 export const UNDIALABLE = 'client-urls-unreachable';
 
-const WAITING = 'is running without its data, and waits to join';
+const WAITING = 'running without its data';
 
 export function quorumFindings({ members }: ClusterView): readonly Finding[] {
   const leader = leaderOf(members);
@@ -36,10 +36,6 @@ function leaderless(members: readonly MemberView[]): Finding {
   const votes = `${reachable.length} of ${pluralize(voters.length, 'voter')} reachable, and an election needs ${needed}`;
   const waiting = absent.filter((member) => isWaitingToJoin(member, members));
   const who = absent.map((one) => `${one.name} (${waiting.includes(one) ? WAITING : one.problem})`).join('; ');
-  const start =
-    waiting.length === absent.length
-      ? 'mount the data of the waiting members, and restart them'
-      : 'start the missing members';
   const [reported = ''] = reachable.flatMap(({ name, report }) => {
     const words = report?.warnings.find((warning) => parseFinding('no-leader', warning));
     return words === undefined ? [] : [`${name} reports: ${words}`];
@@ -55,9 +51,19 @@ function leaderless(members: readonly MemberView[]): Finding {
       : `no leader${since}, with ${votes}. ${reported}`.trimEnd(),
     effect: 'writes, linearizable reads and locks are blocked until a leader is elected; no committed write is lost',
     advice: isShort
-      ? `${start}. If their data is permanently lost, ${recoveryAdvice([...reachable, ...learning])}`
+      ? `${startAdvice(absent, waiting)}. If their data is permanently lost, ${recoveryAdvice([...reachable, ...learning])}`
       : 'an election takes a second or two; if it takes longer, check the network between the members, and their disks',
   };
+}
+
+/** `waiting` are those of the `absent` members that run without their data. */
+function startAdvice(absent: readonly MemberView[], waiting: readonly MemberView[]): string {
+  if (waiting.length === 0) return 'start the missing members';
+  const namesOf = (some: readonly MemberView[]): string => some.map(({ name }) => name).join(', ');
+  const down = absent.filter((member) => !waiting.includes(member));
+  const [volumes, them] = waiting.length === 1 ? ['volume', 'it'] : ['volumes', 'them'];
+  const remedy = `the ${volumes} of ${namesOf(waiting)}, and restart ${them}`;
+  return down.length === 0 ? `mount ${remedy}` : `start ${namesOf(down)}. Mount ${remedy}`;
 }
 
 /**
@@ -81,10 +87,10 @@ function lastOf({ report }: MemberView, field: 'lastTerm' | 'lastIndex'): number
   return report?.[field] ?? 0;
 }
 
-/** Whether a process at the member's peer URL refuses its peers because it is not a member yet. */
+/** Whether a process at the member's peer URL refuses its peers because it has no data. */
 function isWaitingToJoin({ id }: MemberView, members: readonly MemberView[]): boolean {
   const peers = members.flatMap(({ report }) => report?.peers ?? []);
-  return peers.some((peer) => peer.id === id && peer.problem.includes(NO_MEMBER_YET));
+  return peers.some((peer) => peer.id === id && peer.problem.includes(NO_DATA));
 }
 
 function missing(member: MemberView, members: readonly MemberView[]): Finding {
@@ -119,9 +125,9 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
   if (!isWaitingToJoin(member, members)) return finding;
   return {
     ...finding,
-    code: 'member-waiting',
+    code: 'member-silent',
     headline: `${shortName(name)} waits to join`,
-    what: `${name} ${WAITING}`,
+    what: `${name} is ${WAITING}, and waits to join`,
     advice: `its log names what it waits for. If its volume is not mounted, mount it and restart the member. If its data is lost: \`quoratectl members replace ${id}\``,
   };
 }

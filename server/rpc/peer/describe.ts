@@ -7,7 +7,6 @@ import {
   type Hello,
   PeerDefinition,
 } from '@quorate/proto/quorate/internal/peer.js';
-import { NO_MEMBER_YET } from '#common/member-findings.js';
 import type { EndpointUrl } from '../../lib/endpoint-url.js';
 import { IGNORING_READER } from '../call/message-stream.js';
 import { UNLIMITED } from '../call/partial-message.js';
@@ -84,7 +83,7 @@ export class BootstrapPeerServer {
     describe: Describe,
     deps: Pick<ListenersDeps, 'certificates' | 'clock' | 'logger'>,
     onHello?: (hello: Hello) => void,
-    refusal: string = NO_MEMBER_YET,
+    refusal = 'no member yet',
   ) {
     const methods = new MethodRegistry();
     serveDescription(methods, describe);
