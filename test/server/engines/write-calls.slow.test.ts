@@ -138,7 +138,7 @@ describe.each([ClassicLevelEngine, ...(needsRocksdb() ? [RocksdbEngine] : [])])(
     async function openWithFree(bytes: number) {
       const space = await statfs(tmpdir());
       const setFree = (free: number): void =>
-        void vi.mocked(statfs).mockResolvedValue({ ...space, bsize: 1, bavail: free });
+        void vi.mocked(statfs).mockResolvedValue(Object.assign(space, { bsize: 1, bavail: free }));
       onTestFinished(() => void vi.mocked(statfs).mockReset());
       setFree(bytes);
       const opened = await open();
