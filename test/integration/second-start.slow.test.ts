@@ -1,7 +1,7 @@
 /** A start checks its ports before it opens a store on which a member may be running. */
 import { once } from 'node:events';
 import { readdirSync, rmSync } from 'node:fs';
-import { createServer, Server } from 'node:net';
+import { createServer, Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, vi } from 'vitest';
 import { ENGINES } from '../server/storage/member-kit.js';
@@ -60,6 +60,20 @@ describe.concurrent('the second start of a running member', () => {
     await site.start('a', own);
     const port = Number(new URL(clientUrl).port);
     context.expect(listen.mock.calls.filter(([address]) => address.port === port)).toHaveLength(1);
+  });
+
+  it('is not assumed if another program frees the port soon, and that program gets no reset', async (context) => {
+    const site = await machines(context);
+    const clientUrl = await url();
+    const own = { ...ALONE, 'listen-client-urls': clientUrl };
+    await site.start('a', own);
+    await site.stop('a');
+    const other = createServer().listen(Number(new URL(clientUrl).port), '127.0.0.1');
+    await once(other, 'listening');
+    const starting = site.start('a', own);
+    const [socket] = (await once(other, 'connection')) as [Socket];
+    await once(socket, 'close').finally(() => other.close());
+    context.expect((await starting).clientUrls).toEqual([clientUrl]);
   });
 
   it('is not assumed for an empty directory, whose member needs its client port only after it has joined', async (context) => {

@@ -92,11 +92,12 @@ async function mayHaveListener({ host, port }: EndpointUrl): Promise<boolean> {
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(DIAL_TIMEOUT_MS) });
     // A socket can connect to itself at a free port. Without a reset, it would block that port in TIME_WAIT.
-    socket.resetAndDestroy();
+    if (socket.localPort === port) socket.resetAndDestroy();
     return true;
   } catch (error) {
-    socket.destroy();
     return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED';
+  } finally {
+    socket.destroy();
   }
 }
 
