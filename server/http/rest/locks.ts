@@ -47,20 +47,23 @@ export async function takeLock(exchange: Exchange, target: Target, calls: Calls,
   respondWithLock(exchange, target.name, lock);
 }
 
+/** Renews the lease even if it does not hold the named lock, because a script with a wrong name may ignore the 404. */
 export async function renewLock(exchange: Exchange, target: Target, calls: Calls, deps: LockDeps): Promise<void> {
-  const holder = await holderOnLease(target, calls, deps);
-  const ttl = holder === undefined ? 0n : await renewed(calls, holder.lease);
-  if (holder === undefined || ttl === 0n) {
+  const { lease, names } = heldBy(target);
+  const ttl = await renewed(calls, lease);
+  const holder = ttl === 0n ? undefined : await findHolder(calls, deps, names, isOn(lease));
+  if (holder === undefined) {
     notHeld(exchange);
     return;
   }
   if (!isRestHolder(holder)) exchange.response.appendHeader('quorate-warning', SHARED_LEASE);
-  respondWithLock(exchange, target.name, { token: BigInt(holder.token), lease: holder.lease, ttl });
+  respondWithLock(exchange, target.name, { token: BigInt(holder.token), lease, ttl });
 }
 
 /** Revokes a lease that `takeLock` has created. Any other lease may have further locks, so only the named lock ends. */
 export async function releaseLock(exchange: Exchange, target: Target, calls: Calls, deps: ReleaseDeps): Promise<void> {
-  const holder = await holderOnLease(target, calls, deps);
+  const { lease, names } = heldBy(target);
+  const holder = await findHolder(calls, deps, names, isOn(lease));
   if (holder === undefined) {
     notHeld(exchange);
     return;
@@ -102,12 +105,16 @@ export async function showLock(exchange: Exchange, target: Target, calls: Calls)
   replyWithJson(exchange, { holders, waiting });
 }
 
-function holderOnLease(target: Target, calls: Calls, deps: LockDeps): Promise<GrantEntry | undefined> {
+function heldBy(target: Target): { readonly names: Names; readonly lease: bigint } {
   target.allowOnly('lease', 'owner', 'namespace');
   const lease = target.lease();
   if (lease === undefined) throw new BadRequest('lease: required; pass the lease ID that was returned with the lock');
+  return { names: lockNames(target), lease };
+}
+
+function isOn(lease: bigint): (holder: GrantEntry) => boolean {
   // The holder of an expiring lock has the lease ID 0.
-  return findHolder(calls, deps, lockNames(target), (holder) => lease !== 0n && holder.lease === lease);
+  return (holder) => lease !== 0n && holder.lease === lease;
 }
 
 function notHeld(exchange: Exchange): void {
