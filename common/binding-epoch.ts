@@ -9,3 +9,9 @@ export const PAIR_MARK = '/';
  * to 0.9.0 would end it after any disconnect, so the client does not bind such a lease to an epoch without this mark.
  */
 export const WITNESS_MARK = 'w';
+
+/**
+ * A witness must respond at least this long after a disconnect. The client of a lease with an outage grace relies on that
+ * time after each renewal, so a later leader must not shorten it for epochs with `WITNESS_MARK`.
+ */
+export const WITNESS_DELAY_MS = 1_000;

@@ -11,12 +11,17 @@
  * A lease with an outage grace also needs a witness: a client that stays connected, and so shows that no load balancer
  * has restarted. A balancer may close its connections one after another. The witness's connection must therefore be
  * older than the whole series of disconnects, and must respond after the series has ended.
+ *
+ * The client of such a lease relies on an acknowledged renewal for the grace period or `WITNESS_DELAY_MS`, whichever is
+ * longer. Both start with a notice that has arrived after the renewal was sent: the arrival of the renewal cancels the
+ * grace period of any older one, and the leader acknowledges no renewal while the lease's expiry is in flight.
  */
-import { PAIR_MARK, WITNESS_MARK } from '#common/binding-epoch.js';
+import { PAIR_MARK, WITNESS_DELAY_MS, WITNESS_MARK } from '#common/binding-epoch.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Term } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
+import type { GrantView } from '../../state/grant/grant-table.js';
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { LeaseBinding } from '../ports.js';
 import type { ReadWaiter } from '../read/revision-waits.js';
@@ -27,7 +32,7 @@ const CONFIRM_EVERY_MS = 20;
 /** At most this much time between two confirmations counts toward a grace period. A longer gap indicates a stall. */
 const COUNTED_GAP_MS_MAX = 100;
 /** Disconnects that are less than this far apart form a series. */
-const SERIES_GAP_MS = 1_000;
+const SERIES_GAP_MS = WITNESS_DELAY_MS;
 /** Only this much of a series precedes a disconnect, because a balancer may replace old connections constantly. */
 const SERIES_MS_MAX = 10_000;
 /** How long the leader waits for a witness, which takes two reports. The rules of the outage grace then apply. */
@@ -37,6 +42,7 @@ export interface DisconnectsDeps {
   readonly term: Term;
   readonly clock: Clock;
   readonly leases: Pick<LeaseView, 'get'>;
+  readonly grants: Pick<GrantView, 'hasLockDelay'>;
   readonly outages: Pick<Outages, 'hasWitness' | 'wasDisturbed'>;
   /** Requests a linearizable read (ReadIndex). Throws TOO_MANY_REQUESTS or STOPPED. */
   readonly read: (waiter: ReadWaiter) => void;
@@ -170,8 +176,18 @@ export class Disconnects {
         if (!outages.hasWitness(grace.seriesAt, respondAfter)) continue;
       }
       this.#graces.delete(id);
-      this.#due.set(id, grace.disconnectedAt);
+      if (!this.#hasCoveringDelay(id)) this.#due.set(id, grace.disconnectedAt);
     }
+  }
+
+  /**
+   * Whether a lock on the lease has a lock-delay that covers the outage grace. Its holder must have stopped when the delay
+   * ends, but a holder that has not seen the disconnect starts its outage grace only after the TTL.
+   */
+  #hasCoveringDelay(id: bigint): boolean {
+    const { leases, grants } = this.#deps;
+    const outageGraceMs = leases.get(id)?.outageGraceMs;
+    return outageGraceMs !== undefined && grants.hasLockDelay(id, outageGraceMs);
   }
 
   /** Adds a notice to the newest series, or starts another. Returns the start of the series. */
