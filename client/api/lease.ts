@@ -10,7 +10,7 @@ import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '.
 import { elapsedAtMost, type LeaseState, type Moment, momentOf } from '../core/lease-deadline.js';
 import { RenewalGaps } from '../core/renewal-gaps.js';
 import { leaseTermsOf } from '../core/lease-terms.js';
-import { inGrace, type OutageOptions } from '../core/outage-options.js';
+import { assertNotLost, inGrace, type OutageOptions, renewedLate } from '../core/outage-options.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { defineWhenHeld } from './when-held.js';
 import type { CallOptions, ClientState } from '../calls/caller.js';
@@ -141,6 +141,11 @@ export class Lease implements AsyncDisposable {
 
   /** How much longer the lease is guaranteed to live without another keepalive; 0 if it is lost or at risk. */
   get remainingMs(): number {
+    return Math.min(this.#kept.confirmedMs, this.lapsesInMs);
+  }
+
+  /** @internal @hidden The time until the TTL or the grace period of a disconnect ends; 0 until a lapse is confirmed. */
+  get lapsesInMs(): number {
     const { remainingMs } = this.#kept;
     return this.#ended.signal.aborted || this.#outage?.isConfirmed === false ? 0 : remainingMs;
   }
@@ -153,6 +158,11 @@ export class Lease implements AsyncDisposable {
   /** @internal @hidden Whether the lease has `outageGrace` and is at risk. */
   get isInGrace(): boolean {
     return this.#outage !== undefined && this.state === 'atRisk';
+  }
+
+  /** @internal @hidden Like `isInGrace`, but false if only a late renewal has put the lease at risk. */
+  get isLapsed(): boolean {
+    return this.isInGrace && this.lapsesInMs === 0;
   }
 
   /** @internal @hidden How many renewals have succeeded only after the TTL or the grace period of a disconnect. */
@@ -219,7 +229,7 @@ export class Lease implements AsyncDisposable {
     const { state } = this;
     if (state === 'held') return;
     if (state === 'lost') throw this.#lossError();
-    if (this.#outage !== undefined) throw inGrace(this.id);
+    if (this.#outage !== undefined) throw this.isLapsed ? inGrace(this.id) : renewedLate(this.id);
     this.#args.deps.leaseKeeper.verify(this.#kept);
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
   }
@@ -336,7 +346,7 @@ export class Lease implements AsyncDisposable {
     if (this.#end !== undefined) return this.#end;
     const { leaseKeeper, clock } = this.#args.deps;
     // The locks leave the lease when `signal` aborts, so their delays are recorded first.
-    this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.remainingMs, cause };
+    this.#end = { ...this.#locks.toEnded(this.id, clock.now()), expiresAt: clock.now() + this.lapsesInMs, cause };
     if (this.#loss !== undefined)
       this.#end = { ...this.#end, lost: true, ...(this.#hasExpiredConnected && { blocked: true }) };
     leaseKeeper.release(this.#kept);
@@ -472,8 +482,8 @@ export class Leases {
       if (reconnectMs !== undefined && options.signal?.aborted === true)
         throw new QuorateError('CANCELED', { outcome: 'applied', cause: options.signal.reason });
       // The lease may have expired while the response was on its way.
-      if (lease.isInGrace) lease.end('it expired before the response arrived');
-      lease.assertAlive();
+      if (lease.isLapsed) lease.end('it expired before the response arrived');
+      assertNotLost({ assertHeld: () => lease.assertAlive() });
     } catch (error) {
       // Revoke the lease here: this call throws, so the caller never receives the lease and cannot revoke it.
       void lease.giveUp();
@@ -540,8 +550,8 @@ export class Leases {
     return response;
   }
 
-  #onRenewed({ id, remainingMs }: HeldLease, marginMs: number): void {
+  #onRenewed({ id, confirmedMs }: HeldLease, marginMs: number): void {
     this.#marginMsMin = Math.min(this.#marginMsMin, marginMs);
-    this.#onEvent({ kind: 'leaseRenewed', lease: id, remainingMs });
+    this.#onEvent({ kind: 'leaseRenewed', lease: id, remainingMs: confirmedMs });
   }
 }

@@ -10,7 +10,8 @@ export interface DisconnectOptions {
    * connection breaks must also renew within that time, or it loses the lease. Default: false.
    *
    * With `outageGrace`, such a client is at risk instead, and continues. The cluster then ends the lease early only while
-   * another client stays connected, and at the earliest after a second.
+   * another client stays connected, and at the earliest after a second. The client is also at risk while its last
+   * renewal is older than both 1 s and `grace`, and renews three times as often as that.
    */
   readonly releaseOnDisconnect?: boolean | { readonly grace: number } | undefined;
 }

@@ -30,7 +30,7 @@ const table = {
   TLS_FAILED: transient('A client from `createClient` cannot connect with TLS. Check `tls` and the certificates.'),
   TOO_MANY_WAITING: transient('This client has too many pending calls. Wait for some to finish, then retry.'),
   LEASE_LOST: permanent('The lease has or may have ended. Stop the work that it protects and grant a new lease.'),
-  LEASE_AT_RISK: permanent('The lease is in its outage grace, or the machine was suspended. Wait for a renewal.'),
+  LEASE_AT_RISK: permanent('The lease is unconfirmed, as in its outage grace or after a suspend. Wait for a renewal.'),
   GRANT_LOST: permanent('The lock, permit or leadership was lost. Stop the protected work and acquire it again.'),
   BARRIER_FULL: permanent('The barrier is full, or the previous group has not left yet. Enter it later.'),
   TERM_OVERRUN: permanent('A function still ran `stopTimeout` after its leadership was lost. Stop it on abort.'),

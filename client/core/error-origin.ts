@@ -5,7 +5,7 @@
 
 export interface Origin {
   /** A `stealLoss` is the loss of a lock that was acquired with `steal`. A `connectedTimeout` shows no outage. */
-  readonly kind: 'loss' | 'stealLoss' | 'unavailable' | 'connectedTimeout';
+  readonly kind: 'loss' | 'stealLoss' | 'unavailable' | 'connectedTimeout' | 'lateRenewal';
   /** A loss has the number of its lock or lease. Any other error gets a number when it is created. */
   readonly serial: number;
   /** Set if the error is the timeout of a call of the application. */

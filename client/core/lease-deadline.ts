@@ -4,7 +4,11 @@
  * comes first. The arrival time of the response does not matter.
  *
  * client: sent + ttl x (1 - CLOCK_DRIFT); server: received + ttl
+ *
+ * With both `releaseOnDisconnect` and `outageGrace`, a close that the client does not see can end the lease sooner. A
+ * renewal then confirms the lease only for the shortest time from a disconnect to that end.
  */
+import { WITNESS_DELAY_MS } from '#common/binding-epoch.js';
 import type { Clock } from '../lib/clock.js';
 
 /** How much faster the server's clock may run than the client's: 1 %, far more than real hardware drifts. */
@@ -23,18 +27,26 @@ export function momentOf(clock: Clock): Moment {
   return { now: clock.now(), wall: clock.wallTime() };
 }
 
+/**
+ * The monotonic clock stops during a suspend or a VM migration, so the wall clock counts too. If the wall clock was merely
+ * set forward, a lease appears shorter until its next renewal.
+ */
+function elapsedMs(from: Moment, to: Moment): number {
+  return Math.max(to.now - from.now, to.wall - from.wall);
+}
+
 /** Returns the most time that can have passed on a member's clock between two moments of the client. */
 export function elapsedAtMost(from: Moment, to: Moment): number {
-  // The monotonic clock stops while the machine is suspended.
-  return Math.max(to.now - from.now, to.wall - from.wall) * (1 + CLOCK_DRIFT);
+  return elapsedMs(from, to) * (1 + CLOCK_DRIFT);
 }
 
 /**
  * Whether the client can rely on a lease.
  *
  * - `held`: the lease has not expired.
- * - `atRisk`: the lease may have expired, and awaits the cluster's confirmation. Either its `outageGrace` is running, or
- *   the wall clock suggests that the machine was suspended.
+ * - `atRisk`: the lease may have expired, and awaits the cluster's confirmation. Its `outageGrace` is running, or the
+ *   wall clock suggests that the machine was suspended. With both `outageGrace` and `releaseOnDisconnect`, a lease is also
+ *   at risk while its last renewal is older than 1 s and the `grace` of a disconnect.
  * - `lost`: the lease was revoked, or has or may have expired. This state is final.
  */
 export type LeaseState = 'held' | 'atRisk' | 'lost';
@@ -45,6 +57,8 @@ export class LeaseDeadline {
   #isLost = false;
   readonly #reconnectMs: number;
   readonly #outageGraceMs: number;
+  /** The shortest time from a disconnect until the leader ends a lease with an outage grace. Infinity without one. */
+  readonly #takeoverMs: number;
   /** When the connection to which the lease was bound broke, unless a renewal has succeeded since. */
   disconnectedAt: Moment | undefined;
 
@@ -52,6 +66,7 @@ export class LeaseDeadline {
   constructor(sent: Moment, ttlMs: number, reconnectMs = Infinity, outageGraceMs = 0) {
     this.#outageGraceMs = outageGraceMs;
     this.#reconnectMs = reconnectMs * RECONNECT_SHARE;
+    this.#takeoverMs = outageGraceMs > 0 ? Math.max(reconnectMs, WITNESS_DELAY_MS) : Infinity;
     this.#sent = sent;
     this.#ttlMs = ttlMs;
   }
@@ -72,10 +87,15 @@ export class LeaseDeadline {
   state(at: Moment): LeaseState {
     if (!this.#isLost && at.now >= this.lostAt) this.#isLost = true;
     if (this.#isLost) return 'lost';
-    return this.#remaining(at) > 0 ? 'held' : 'atRisk';
+    return this.#confirmed(at) > 0 ? 'held' : 'atRisk';
   }
 
   /** Returns how long the client can still rely on the lease: 0 if it is `lost` or `atRisk`. */
+  confirmedMs(at: Moment): number {
+    return this.state(at) === 'lost' ? 0 : Math.max(0, this.#confirmed(at));
+  }
+
+  /** Returns the time until the TTL or the grace period of a disconnect ends. It is at least `confirmedMs`. */
   remainingMs(at: Moment): number {
     return this.state(at) === 'lost' ? 0 : Math.max(0, this.#remaining(at));
   }
@@ -85,9 +105,15 @@ export class LeaseDeadline {
     return this.#isLost ? -Infinity : this.expiresAt + this.#outageGraceMs;
   }
 
-  /** When the next renewal is due: a third of the TTL after the last successful renewal was sent. */
+  /** When the next renewal is due: after a third of the time for which the last one confirms the lease. */
   get renewAt(): number {
-    return this.#sent.now + this.#ttlMs / 3;
+    return this.#sent.now + Math.min(this.#ttlMs, this.#takeoverMs) / 3;
+  }
+
+  /** When the client warns of a missing renewal: after two thirds of the TTL. */
+  get warnAt(): number {
+    const thirdMs = this.#ttlMs / 3;
+    return this.#sent.now + thirdMs + thirdMs;
   }
 
   get ttlMs(): number {
@@ -105,13 +131,13 @@ export class LeaseDeadline {
     return this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT);
   }
 
+  #confirmed(at: Moment): number {
+    return Math.min(this.#remaining(at), this.#takeoverMs * (1 - CLOCK_DRIFT) - elapsedMs(this.#sent, at));
+  }
+
   #remaining(at: Moment): number {
-    // The monotonic clock stops during a suspend or a VM migration, so check the wall clock too. If the wall clock was
-    // merely set forward, the lease appears shorter until its next renewal.
-    const elapsed = Math.max(at.now - this.#sent.now, at.wall - this.#sent.wall);
-    const leftMs = this.#ttlMs * (1 - CLOCK_DRIFT) - elapsed;
+    const leftMs = this.#ttlMs * (1 - CLOCK_DRIFT) - elapsedMs(this.#sent, at);
     const from = this.disconnectedAt;
-    if (from === undefined) return leftMs;
-    return Math.min(leftMs, this.#reconnectMs - Math.max(at.now - from.now, at.wall - from.wall));
+    return from === undefined ? leftMs : Math.min(leftMs, this.#reconnectMs - elapsedMs(from, at));
   }
 }

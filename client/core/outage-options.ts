@@ -1,4 +1,5 @@
 /** The option `outageGrace`, which leases, locks and workers share. */
+import { nextSerial, withOrigin } from './error-origin.js';
 import { checkInteger } from './numbers.js';
 import { QuorateError } from './quorate-error.js';
 
@@ -8,7 +9,7 @@ export interface OutageOptions {
    * For how many milliseconds after its TTL an unrenewed lease is at risk instead of lost, up to a day. Meanwhile, no
    * signal aborts and fenced writes continue, but `assertHeld` throws, because another process may have taken over. Use
    * it only for fenced or idempotent work. With `releaseOnDisconnect`, it also starts when the grace period of a
-   * disconnect ends. Default: 0.
+   * disconnect ends, and `assertHeld` also throws while a renewal is late. Default: 0.
    */
   readonly outageGrace?: number | undefined;
 }
@@ -25,9 +26,15 @@ export function outageGraceOf({ outageGrace }: OutageOptions): number | undefine
 }
 
 /** Returns the LEASE_AT_RISK error of a lease in its outage grace. */
-export function inGrace(lease: string): QuorateError {
-  const detail = `lease ${lease} is in its outageGrace, so another process may have taken over; whenHeld(lock) waits for the cluster`;
+export function inGrace(lease: string, cause = 'is in its outageGrace'): QuorateError {
+  const detail = `lease ${lease} ${cause}, so another process may have taken over; whenHeld(lock) waits for the cluster`;
   return Object.defineProperty(new QuorateError('LEASE_AT_RISK', { detail }), IN_GRACE, {});
+}
+
+/** Like `inGrace`, for a lease with `releaseOnDisconnect` that is at risk only because its renewal is late. */
+export function renewedLate(lease: string): QuorateError {
+  const error = inGrace(lease, 'has releaseOnDisconnect and no recent renewal');
+  return withOrigin(error, { kind: 'lateRenewal', serial: nextSerial() });
 }
 
 /** Returns whether `error` comes from `inGrace`. */

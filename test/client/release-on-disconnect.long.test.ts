@@ -7,23 +7,27 @@ import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type * as Sdk from '../../client/index.js';
 import { type Client, connect, type ConnectOptions } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { Authority } from '../harness/certificates.js';
 import { createConfig, startServer } from '../../server/index.js';
 import { type Cluster, withCluster } from '../harness/cluster.js';
 import { quorateMain, requirePeer } from '../harness/etcd.js';
+import { FaultProxy } from '../harness/fault-proxy.js';
 import { isNightly, runs } from '../harness/seed.js';
 import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
 
 const TTL_MS = 3_600_000;
+/** Only the built client can start the renewer thread. */
+const BUILT_CLIENT = resolve(import.meta.dirname, '../../client/dist/index.js');
 /** Acquires a lock, waits for the two renewals that bind its lease, and exits with code 3 when it loses the lock. */
 const HOLDER = `
-  const { endpoints, options, name, grace, outageGrace, renewalsWanted } = JSON.parse(process.argv[1]);
+  const { endpoints, options, name, grace, outageGrace } = JSON.parse(process.argv[1]);
   const { subscribe } = await import('node:diagnostics_channel');
-  const { connect } = await import(${JSON.stringify(resolve(import.meta.dirname, '../../client/dist/index.js'))});
+  const { connect } = await import(${JSON.stringify(BUILT_CLIENT)});
   let renewals = 0;
-  const bound = new Promise((done) => subscribe('quorate:lease', ({ kind }) => kind === 'leaseRenewed' && ++renewals === renewalsWanted && done()));
+  const bound = new Promise((done) => subscribe('quorate:lease', ({ kind }) => kind === 'leaseRenewed' && ++renewals === 2 && done()));
   const client = await connect(endpoints, { ...options, connectTimeout: 60_000 });
   const lock = await client.mutex(name).acquire({ ttl: ${TTL_MS}, releaseOnDisconnect: { grace }, outageGrace });
   lock.signal.addEventListener('abort', () => process.exit(3));
@@ -37,14 +41,13 @@ async function startHolder(
   options: ConnectOptions,
   grace = 500,
   outageGrace = 0,
-  renewalsWanted = 2,
 ): Promise<ChildProcess> {
   const args = [
     '--no-warnings',
     '--input-type=module',
     '-e',
     HOLDER,
-    JSON.stringify({ endpoints, options, name, grace, outageGrace, renewalsWanted }),
+    JSON.stringify({ endpoints, options, name, grace, outageGrace }),
   ];
   const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   onTestFinished(() => void holder.kill('SIGKILL'));
@@ -179,6 +182,30 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect a
       }),
   );
 
+  it.each(['loop', 'worker'] as const)(
+    'outlasts a blocked event loop, and is at risk when an unseen close ends its lease (leaseRenewer: %s)',
+    (leaseRenewer) =>
+      withCluster({ program: 'quorate', size: 1 }, async (cluster) => {
+        const sdk = (await import(BUILT_CLIENT)) as typeof Sdk;
+        const [endpoint = ''] = endpointsOf(cluster);
+        const proxy = await FaultProxy.start(endpoint);
+        onTestFinished(() => proxy.stop());
+        const holder = await sdk.connect(proxy.endpoint, { leaseRenewer, logger: silentLogger });
+        onTestFinished(() => holder.abandon());
+        const options = { ttl: TTL_MS, releaseOnDisconnect: true, outageGrace: OUTAGE_GRACE_MS };
+        const lock = await holder.mutex('a').acquire(options);
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000);
+        await sdk.whenHeld(lock);
+        const standby = await connected([endpoint]);
+        const acquiring = standby.mutex('a').acquire({ timeout: 60_000 });
+        await delay(PAIRING_MS);
+        proxy.rejectUnseen();
+        await acquiring;
+        expect(() => lock.assertHeld()).toThrow(expect.objectContaining({ code: 'LEASE_AT_RISK' }));
+        expect(lock.signal.aborted).toBe(false);
+      }),
+  );
+
   it.runIf(needsHistory())('has only outageGrace under a leader of 0.9.0, and both under a newer one', async () =>
     withCluster({ program: 'quorate', main: await buildRelease('285f7154') }, async (cluster) => {
       const endpoints = endpointsOf(cluster);
@@ -194,8 +221,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect a
       });
       const lease = await standby.lease.grant({ ttl: TTL_MS, releaseOnDisconnect: true, outageGrace: OUTAGE_GRACE_MS });
       await expect.poll(() => warnings.join()).toContain('only outageGrace applies');
-      // An unbound lease gets no second renewal before a third of its TTL.
-      const unbound = await startHolder(endpoints, 'a', {}, 500, OUTAGE_GRACE_MS, 1);
+      const unbound = await startHolder(endpoints, 'a', {}, 500, OUTAGE_GRACE_MS);
       unbound.kill('SIGKILL');
       await delay(3_000);
       expect([lease.state, await standby.mutex('a').tryAcquire()]).toEqual(['held', null]);

@@ -100,6 +100,13 @@ export class FaultProxy {
     this.#holding = directions;
   }
 
+  /** Like `reject`, but closes only the member's side of each connection, so that the clients notice nothing. */
+  rejectUnseen(): void {
+    this.#isRejecting = true;
+    this.dropsRequests = true;
+    for (const { toMember } of this.#connections) toMember.socket.removeAllListeners('close').destroy();
+  }
+
   /** Ends `hold` and `reject`, and forwards the buffered bytes in order. */
   resume(): void {
     this.#holding = [];

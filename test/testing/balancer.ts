@@ -51,6 +51,15 @@ export class Balancer {
       if (client === undefined || transport === this.#transportOf(client)) this.#close(connection);
   }
 
+  /** Closes only the members' side of the connections of `client`, which notices nothing. */
+  disconnectMembers(client: Client): void {
+    for (const [connection, { transport, streams }] of this.#open) {
+      if (transport !== this.#transportOf(client)) continue;
+      this.#open.delete(connection);
+      for (const stream of streams) stream.disconnect();
+    }
+  }
+
   /** Closes a connection every `gapMs`. With `downMs`, it refuses new ones until that long after the last close. */
   async restart({ gapMs = 0, downMs = 0 }): Promise<void> {
     if (downMs > 0) this.refuse();

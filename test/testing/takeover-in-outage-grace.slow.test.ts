@@ -1,7 +1,7 @@
 /** Tests `releaseOnDisconnect` together with `outageGrace` through the public API, on the test cluster. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, type Grant, whenHeld, workSet } from '../../client/index.js';
+import { type Client, type Grant, isQuorateError, whenHeld, workSet } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { createDeferred } from '../../common/deferred.js';
 import type { TestCluster } from '../../testing/index.js';
@@ -47,7 +47,8 @@ async function stopMembers(cluster: TestCluster, ms: number): Promise<void> {
   for (const member of cluster.members) cluster.restart(member);
 }
 
-type Hold = (client: Client, work: (handle: { signal: AbortSignal }) => Promise<never>) => Promise<unknown>;
+type Handle = Pick<Grant, 'signal' | 'assertHeld'>;
+type Hold = (client: Client, work: (handle: Handle) => Promise<never>) => Promise<unknown>;
 const RECIPES: Readonly<Record<string, Hold>> = {
   lock: (client, work) => client.mutex('a').run(work, BOTH),
   semaphore: (client, work) => client.semaphore('a', { permits: 1 }).run(work, BOTH),
@@ -88,6 +89,69 @@ it.each(Object.entries(RECIPES))(
   },
 );
 
+function passes(handle: Handle): boolean {
+  try {
+    handle.assertHeld();
+    return true;
+  } catch (error) {
+    if (isQuorateError(error, 'LEASE_AT_RISK')) return false;
+    throw error;
+  }
+}
+
+describe.each(Object.entries(RECIPES))('a %s with both options', (_, hold) => {
+  /** Starts a holder and a standby. `handles` has an entry for each callback that has started. */
+  async function startPair() {
+    const cluster = await startCluster({ members: 3 });
+    const balancer = new Balancer(cluster);
+    const logged: string[] = [];
+    const log = (text: string): void => void logged.push(text);
+    const holder = await cluster.connect('holder', { logger: { ...silentLogger, info: log, warn: log, error: log } });
+    const standby = await cluster.connect('standby', { logger: silentLogger });
+    await standby.queue('a', { value: z.string() }).add('job');
+    await standby.kv.put('k1', '"v"');
+    const handles: Handle[] = [];
+    for (const client of [holder, standby]) {
+      hold(client, (handle) => (handles.push(handle), never())).catch(() => undefined);
+      await cluster.advance(1_000);
+    }
+    return { cluster, balancer, holder, handles, first: handles[0] as Handle, logged };
+  }
+
+  it.each(['running', 'paused'])(
+    'is at risk before an unseen close lets a standby replace its %s holder',
+    async (state) => {
+      const { cluster, balancer, holder, handles, first } = await startPair();
+      balancer.refuse(holder);
+      if (state === 'paused') cluster.pause(holder);
+      balancer.disconnectMembers(holder);
+      await waitFor(cluster, () => handles.length === 2, TAKEOVER_MS);
+      if (state === 'paused') cluster.resume(holder);
+      expect([passes(first), first.signal.aborted]).toEqual([false, false]);
+      const waiting = whenHeld(first);
+      balancer.accept();
+      await expect(cluster.advanceUntil(waiting)).rejects.toMatchObject({ code: 'GRANT_LOST' });
+    },
+  );
+
+  it('is never at risk in a healthy cluster, and continues silently after pauses and an election', async () => {
+    const { cluster, holder, handles, first, logged } = await startPair();
+    for (let ms = 0; ms < 3_000; ms += 50) {
+      first.assertHeld();
+      await cluster.advance(50);
+    }
+    for (const paused of [holder, cluster.leader, holder]) {
+      cluster.pause(paused);
+      await cluster.advance(2_000);
+      cluster.resume(paused);
+      await cluster.advanceUntil(whenHeld(first));
+      await cluster.advance(3_000);
+    }
+    const aboutLeases = logged.filter((text) => /lease|lock|again/.test(text));
+    expect([handles.length, passes(first), aboutLeases]).toEqual([1, true, []]);
+  });
+});
+
 it('a registration outlasts 25 s without members, and ends within 2 s of a kill', async () => {
   const { cluster, holder, standby } = await start();
   await holder.registry('api').register({ id: '1', address: 'api:1', ...BOTH });
@@ -113,6 +177,108 @@ describe('a holder with both options', () => {
     balancer.accept();
     await cluster.advanceUntil(whenHeld(lock));
     expect([lock.state, lock.signal.aborted]).toEqual(['held', false]);
+  });
+
+  it.each([
+    [true, 1_000],
+    [{ grace: 3_000 }, 3_000],
+    [{ grace: 60_000 }, TTL_MS],
+  ])('with releaseOnDisconnect %j relies on a renewal for less than %i ms', async (releaseOnDisconnect, ms) => {
+    const { cluster, holder } = await start();
+    const lock = await holder.mutex('b').acquire({ ...BOTH, releaseOnDisconnect });
+    await cluster.advance(ms / 2);
+    expect([lock.state, lock.remainingMs > ms / 2, lock.remainingMs < ms]).toEqual(['held', true, true]);
+    cluster.isolate(holder);
+    await cluster.advance(ms);
+    expect([lock.state, lock.remainingMs, passes(lock)]).toEqual(['jeopardy', 0, false]);
+  });
+
+  it('keeps its signal for the TTL and the outage grace of a pause', async () => {
+    const { cluster, balancer, holder, lock } = await start();
+    balancer.refuse(holder);
+    cluster.pause(holder);
+    await cluster.advance(TTL_MS + BOTH.outageGrace - 1_000);
+    cluster.resume(holder);
+    expect([passes(lock), lock.signal.aborted]).toEqual([false, false]);
+  });
+
+  it('has no result of a callback that returns after an unseen takeover', async () => {
+    const { cluster, balancer, holder, taken } = await start();
+    const finish = createDeferred<string>();
+    const running = holder.mutex('run').run(() => finish.promise, BOTH);
+    running.catch(() => undefined);
+    await cluster.advance(1_000);
+    balancer.refuse(holder);
+    balancer.disconnectMembers(holder);
+    await waitFor(cluster, () => taken.length === 1, TAKEOVER_MS);
+    finish.resolve('done');
+    await cluster.advance(40_000);
+    balancer.accept();
+    await expect(cluster.advanceUntil(running)).rejects.toMatchObject({ code: 'GRANT_LOST' });
+  });
+
+  it('uses no attempt of a job that throws LEASE_AT_RISK after a pause, and ends after the next renewal', async () => {
+    const { cluster, holder } = await start();
+    const queue = holder.queue('jobs', { value: z.string() });
+    await queue.add('job');
+    const attempts: number[] = [];
+    const proceed = createDeferred<void>();
+    const work = async (job: Handle & { attempt: number }): Promise<void> => {
+      attempts.push(job.attempt);
+      await proceed.promise;
+      try {
+        job.assertHeld();
+      } finally {
+        await whenHeld(job);
+      }
+    };
+    queue.process(work, BOTH).catch(() => undefined);
+    await cluster.advance(1_000);
+    cluster.pause(holder);
+    await cluster.advance(2_000);
+    cluster.resume(holder);
+    proceed.resolve();
+    await cluster.advance(TTL_MS);
+    expect(attempts).toEqual([1, 1]);
+  });
+
+  it('exceeds its progressTimeout although each check follows a pause', async () => {
+    const { cluster, holder } = await start();
+    const stalled = createDeferred<AbortSignal>();
+    const work = ({ signal }: Handle): Promise<never> => (stalled.resolve(signal), never());
+    void holder.mutex('run').run(work, { ...BOTH, progressTimeout: 3_000 });
+    await cluster.advance(100);
+    for (let pauses = 0; pauses < 4; pauses += 1) {
+      cluster.pause(holder);
+      await cluster.advance(2_000);
+      cluster.resume(holder);
+      await cluster.advance(100);
+    }
+    expect((await stalled.promise).aborted).toBe(true);
+  });
+
+  it('gets a lease whose grant and binding are slow', async () => {
+    const { cluster, holder } = await start();
+    const granting = holder.lease.grant({ ttl: TTL_MS, ...BOTH });
+    for (let pauses = 0; pauses < 3; pauses += 1) {
+      await cluster.advance(1);
+      cluster.pause(holder);
+      await cluster.advance(1_200);
+      cluster.resume(holder);
+    }
+    await cluster.advanceUntil(whenHeld(await cluster.advanceUntil(granting)));
+  });
+
+  it('has stopped when a successor starts after a lockDelay that exceeds the outage grace', async () => {
+    const { cluster, balancer, holder, standby } = await start();
+    const options = { releaseOnDisconnect: true, outageGrace: 5_000, lockDelay: 6_000 };
+    const lock = await holder.mutex('delayed').acquire(options);
+    const successor = standby.mutex('delayed').acquire();
+    await cluster.advance(1_000);
+    balancer.refuse(holder);
+    balancer.disconnectMembers(holder);
+    await cluster.advanceUntil(successor);
+    expect(lock.signal.aborted).toBe(true);
   });
 
   it('is never held again if its lock was stolen during a disconnect that is shorter than the TTL', async () => {
@@ -164,6 +330,14 @@ describe('a standby takes over', () => {
     await cluster.advance(seed * 900);
     cluster.kill(holder);
     await waitFor(cluster, () => taken.length === 1, TAKEOVER_MS);
+  });
+
+  it('within 2 s and a lockDelay that is shorter than the outage grace', async () => {
+    const { cluster, holder, standby } = await start();
+    await holder.mutex('delayed').acquire({ ...BOTH, lockDelay: 1_000 });
+    await cluster.advance(1_000);
+    cluster.kill(holder);
+    await cluster.advanceUntil(standby.mutex('delayed').acquire({ timeout: TAKEOVER_MS + 1_000 }));
   });
 
   it('within 2 s although another client loses its connections all the time', async () => {

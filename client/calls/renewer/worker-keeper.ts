@@ -55,7 +55,7 @@ export class WorkerLease implements HeldLease {
   #check(): void {
     if (this.state === 'lost') return;
     const now = sharedClock.now();
-    const riskAt = this.#deadline.renewAt + this.#deadline.ttlMs / 3;
+    const riskAt = this.#deadline.warnAt;
     const isAtRisk = now >= riskAt;
     if (isAtRisk && !this.#isAtRisk) this.events.onRisk(this.remainingMs);
     this.#isAtRisk = isAtRisk;
@@ -68,6 +68,11 @@ export class WorkerLease implements HeldLease {
     const state = this.#deadline.state(momentOf(sharedClock));
     if (state === 'lost') this.lose();
     return state;
+  }
+
+  get confirmedMs(): number {
+    this.#pull();
+    return this.#deadline.confirmedMs(momentOf(sharedClock));
   }
 
   get remainingMs(): number {

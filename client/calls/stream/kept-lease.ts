@@ -22,6 +22,9 @@ export interface Renewal {
 export interface HeldLease {
   readonly id: LeaseId;
   readonly state: LeaseState;
+  /** See `LeaseDeadline.confirmedMs`. */
+  readonly confirmedMs: number;
+  /** See `LeaseDeadline.remainingMs`. */
   readonly remainingMs: number;
   readonly ttlMs: number;
   /** Whether the grace period of `releaseOnDisconnect` has started, and no renewal has succeeded since. */
@@ -89,6 +92,10 @@ export class KeptLease implements HeldLease {
     // Report the loss now, even if the loss timer has not fired yet.
     if (state === 'lost') this.lose();
     return state;
+  }
+
+  get confirmedMs(): number {
+    return this.#deadline.confirmedMs(momentOf(this.#clock));
   }
 
   get remainingMs(): number {
@@ -161,8 +168,8 @@ export class KeptLease implements HeldLease {
     this.#riskTimer?.cancel();
     this.#renewTimer = this.#clock.setTimer(renew, Math.max(0, this.#deadline.renewAt - now));
     this.#awaitLoss();
-    const riskAt = this.#deadline.renewAt + this.#deadline.ttlMs / 3;
-    this.#riskTimer = this.#clock.setTimer(() => this.#events.onRisk(this.remainingMs), Math.max(0, riskAt - now));
+    const { warnAt } = this.#deadline;
+    this.#riskTimer = this.#clock.setTimer(() => this.#events.onRisk(this.remainingMs), Math.max(0, warnAt - now));
   }
 
   renewLater(renew: () => void, pauseMs: number): void {

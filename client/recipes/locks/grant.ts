@@ -196,8 +196,8 @@ export class Grant implements AsyncDisposable {
   }
 
   /**
-   * Throws GRANT_LOST if the grant was lost or released, or LEASE_AT_RISK during the `outageGrace` and after a
-   * suspend. It reads the clock, so it is correct even after a blocked event loop. It can miss a recent forced
+   * Throws GRANT_LOST if the grant was lost or released, or LEASE_AT_RISK while its lease is at risk, as during the
+   * `outageGrace` and after a suspend. It reads the clock, so it is correct even after a blocked event loop. It can miss a recent forced
    * release by an operator, which only {@link Txn.require} detects reliably.
    */
   assertHeld(): void {
@@ -624,7 +624,7 @@ export class Grant implements AsyncDisposable {
 }
 
 /** Returns the state of a lock that is held under this lease. `jeopardy` means that the lease may expire soon. */
-export function stateUnderLease({ state, remainingMs, ttlMs, isDisconnected }: Lease): 'held' | 'jeopardy' | 'lost' {
+export function stateUnderLease({ state, lapsesInMs, ttlMs, isDisconnected }: Lease): 'held' | 'jeopardy' | 'lost' {
   if (state === 'lost') return 'lost';
-  return state === 'atRisk' || isDisconnected || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
+  return state === 'atRisk' || isDisconnected || lapsesInMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
 }

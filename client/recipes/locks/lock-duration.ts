@@ -60,6 +60,10 @@ export class LockDuration implements HeldLease {
     this.#set(validity);
   }
 
+  get confirmedMs(): number {
+    return this.remainingMs;
+  }
+
   get remainingMs(): number {
     return remainingMsOf(this.#deps.clock, this.#validity);
   }

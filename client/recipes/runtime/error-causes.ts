@@ -32,6 +32,8 @@ export function carriedCauses(deps: CauseDeps, error: unknown, lease: Lease, sta
   // Overload and the outage of another client do not count.
   const isOutage = (one: unknown): boolean => {
     if (!hasTimedOutBehindHolder && aroseInside(one, 'unavailable') && precedesRecovery(one)) return true;
+    // The next renewal often arrives before the callback has ended.
+    if (aroseInside(one, 'lateRenewal')) return true;
     if (isConnected && !lease.isInGrace) return false;
     if (isInGrace(one)) return true;
     if (!isUnavailable(one)) return false;
