@@ -9,7 +9,21 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     name: 'outage: lock at risk passes assertHeld',
     focus: outageWith({ outage: 'none', fault: 'isolated', hasSteal: false, returnsEarly: false }),
     hazard: 'An isolated holder works beside its successor.',
-    replacements: [{ file: 'client/api/lease.ts', find: 'throw inGrace(this.id);', replace: 'return void inGrace;' }],
+    replacements: [{ file: 'client/api/lease.ts', find: 'throw this.isLapsed ?', replace: 'return this.isLapsed ?' }],
+  },
+  {
+    name: 'outage: holder with both options relies on its TTL',
+    focus: outageWith({
+      releaseOnDisconnect: true,
+      hasUnseenClose: true,
+      outage: 'none',
+      fault: 'isolated',
+      hasSteal: false,
+    }),
+    hazard: 'After a close that the holder does not see, it passes assertHeld beside its successor.',
+    replacements: [
+      { file: 'client/core/lease-deadline.ts', find: 'Math.max(reconnectMs, WITNESS_DELAY_MS)', replace: 'Infinity' },
+    ],
   },
   {
     name: 'outage: renewal confirms the locks of a lease',

@@ -96,7 +96,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     name: 'wall clock ignored',
     focus: NARROW.PAUSED_HOLDERS,
     hazard: 'The monotonic clock stops while the machine is suspended, so the client misses the expiry of its lease.',
-    replacements: [{ file: DEADLINE, find: 'at.wall - this.#sent.wall);', replace: '0);' }],
+    replacements: [{ file: DEADLINE, find: 'to.wall - from.wall);', replace: '0);' }],
   },
   {
     name: 'assertHeld relies on a timer',

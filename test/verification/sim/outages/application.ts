@@ -82,12 +82,13 @@ export class Application implements Holder {
 
   inject(fault: OutageScenario['fault']): void {
     this.faultAtMs = this.#deps.world.time.nowMs;
+    const { releaseOnDisconnect, hasUnseenClose } = this.#deps.scenario;
+    const isClosed = fault === 'killed' ? releaseOnDisconnect : hasUnseenClose;
+    if (isClosed) for (const stream of [...this.#link.streams]) stream.disconnect();
     if (fault === 'isolated') this.cutOff();
     if (fault === 'paused') this.#link.process.pause();
     if (fault === 'suspended') this.#link.process.sleep();
-    if (fault !== 'killed') return;
-    if (this.#deps.scenario.releaseOnDisconnect) for (const stream of [...this.#link.streams]) stream.disconnect();
-    this.#process.end();
+    if (fault === 'killed') this.#process.end();
   }
 
   /** Like `cutOff`, but both ends see the connections close. */

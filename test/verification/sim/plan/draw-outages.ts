@@ -14,6 +14,8 @@ export interface OutageScenario {
   readonly outageMs: number;
   /** The fault of one holder, which begins just before the outage and outlasts it. */
   readonly fault: (typeof FAULTS)[number];
+  /** Whether a proxy closes the members' side of that holder's connections when the fault begins. */
+  readonly hasUnseenClose: boolean;
   /** Whether another client steals the locks of that holder after the outage. */
   readonly hasSteal: boolean;
   /** Whether the holder returns within a TTL of the other clients, so that its lease may still be alive. */
@@ -46,5 +48,6 @@ export function drawOutages(seed: number): OutageScenario {
     isSecondOutage: random.below(4) === 0,
     ttl,
     outageGrace: pick(random, [2 * ttl, 120_000, 120_000]),
+    hasUnseenClose: releaseOnDisconnect && random.below(3) > 0,
   };
 }

@@ -47,10 +47,13 @@ export class CheckedLease {
   /** A client that saw all streams of a binding break must not rely on the lease after the grace period, unless it has renewed. */
   checkHeld(): void {
     const { deps, process } = this.#args;
-    const { remainingMs, ttlMs } = this.lease;
-    if (remainingMs <= 0) return;
-    this.#promisedUntil = Math.max(this.#promisedUntil, process.clock.now() + remainingMs);
-    this.#renewedAfterMs = Math.max(this.#renewedAfterMs, deps.clock.now() - (ttlMs - remainingMs) / RATE.min);
+    const { remainingMs, lapsesInMs, ttlMs, outage } = this.lease;
+    if (lapsesInMs <= 0) return;
+    this.#promisedUntil = Math.max(this.#promisedUntil, process.clock.now() + lapsesInMs);
+    this.#renewedAfterMs = Math.max(this.#renewedAfterMs, deps.clock.now() - (ttlMs - lapsesInMs) / RATE.min);
+    // Without an outage grace, a client may miss a one-sided close.
+    if (outage !== undefined && remainingMs > 0 && this.ending?.cause === 'expired')
+      this.report('held', 'counts as held after its expiry');
     if (bindingEndMs(this.#recent, 'brokeAtMs') + this.graceMs / RATE.min < deps.clock.now())
       this.report('held', 'counts as held after its grace period');
   }
