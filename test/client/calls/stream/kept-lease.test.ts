@@ -29,9 +29,9 @@ describe('a lease with releaseOnDisconnect and outageGrace', () => {
 
   it('counts a lapse of its TTL that a late response ends during a disconnect', async () => {
     const { clock, lease, stream, send } = start('2w1/');
-    await clock.advance(9_000);
+    await clock.advance(9_500);
     const late = send();
-    await clock.advance(2_000);
+    await clock.advance(700);
     lease.streamBroke(stream);
     expect([lease.state, lease.lapses]).toEqual(['atRisk', 0]);
     lease.answered(stream, late, { id, ttlMs, epoch: '2w1/' });
