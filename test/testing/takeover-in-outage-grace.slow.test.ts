@@ -281,6 +281,17 @@ describe('a holder with both options', () => {
     expect(lock.signal.aborted).toBe(true);
   });
 
+  it.each([
+    [4_999, 0],
+    [5_000, 1],
+  ])('with a lockDelay of %i ms logs %i warnings that releaseOnDisconnect has no effect', async (lockDelay, count) => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const client = await (await startCluster({ members: 3 })).connect('holder', { logger });
+    await client.mutex('delayed').acquire({ releaseOnDisconnect: true, outageGrace: 5_000, lockDelay });
+    expect(warnings).toEqual(Array(count).fill(expect.stringContaining('lockDelay is at least its outageGrace')));
+  });
+
   it('is never held again if its lock was stolen during a disconnect that is shorter than the TTL', async () => {
     const { cluster, balancer, holder, lock, standby } = await start();
     balancer.refuse(holder);

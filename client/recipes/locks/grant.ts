@@ -197,8 +197,8 @@ export class Grant implements AsyncDisposable {
 
   /**
    * Throws GRANT_LOST if the grant was lost or released, or LEASE_AT_RISK while its lease is at risk, as during the
-   * `outageGrace` and after a suspend. It reads the clock, so it is correct even after a blocked event loop. It can miss a recent forced
-   * release by an operator, which only {@link Txn.require} detects reliably.
+   * `outageGrace` and after a suspend. It reads the clock, so it is correct even after a blocked event loop.
+   * It can miss a recent forced release by an operator, which only {@link Txn.require} detects reliably.
    */
   assertHeld(): void {
     if (!this.#isHeld) {
