@@ -37,7 +37,7 @@ export class Balancer {
   #seating = '';
   /** The number of items that were failing at the last change of `#seating`, or fewer if some have recovered. */
   #knownFailing = 0;
-  readonly #pins = new Pins();
+  readonly #pins: Pins;
   /** Identifies the blamed workers. */
   #blamed = '';
 
@@ -46,6 +46,7 @@ export class Balancer {
     this.#board = board;
     this.#spec = spec;
     this.#canRun = canRun;
+    this.#pins = new Pins(spec.noun);
   }
 
   isPinned(id: string): boolean {

@@ -1,21 +1,33 @@
 import type { ItemFailure } from '#common/recipes/sets.js';
+import type { SetSpec } from './item-source.js';
 import { Probation } from './probation.js';
 
 /** How long an item stays, by the reason of its arrival: it was overdue, or has failed only on other workers. */
 const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as const;
-/** A single stall moves an item, and says little about its former worker. The stay therefore doubles with each such move. */
-const STALL_PIN_MS = { min: 120_000, max: 1_800_000 } as const;
+/**
+ * A single stall moves an item, and says little about its former worker. The stay therefore doubles with each such move.
+ * A partition first returns about as soon as between workers of 0.9.0.
+ */
+const STALL_PIN_MS = {
+  partition: { min: 120_000, max: 1_800_000 },
+  item: { min: 300_000, max: 1_800_000 },
+} as const;
 /** The most items whose earlier stays are remembered. */
 const PROBATIONS_MAX = 4_096;
 
 /** The items that stay with a worker for a while, even beyond its share. */
 export class Pins {
+  readonly #noun: SetSpec['noun'];
   readonly #endsAt = new Map<string, number>();
   readonly #healthy = new Set<string>();
   /** From the least to the most recently started. */
   readonly #probations = new Map<string, Probation>();
   /** No pin ends before this time. */
   #nextEndAt = Infinity;
+
+  constructor(noun: SetSpec['noun']) {
+    this.#noun = noun;
+  }
 
   get healthyCount(): number {
     return this.#healthy.size;
@@ -61,7 +73,7 @@ export class Pins {
 
   #probationOf(id: string): Probation {
     const probations = this.#probations;
-    const probation = probations.get(id) ?? new Probation(STALL_PIN_MS);
+    const probation = probations.get(id) ?? new Probation(STALL_PIN_MS[this.#noun]);
     probations.delete(id);
     probations.set(id, probation);
     const [oldest = id] = probations.keys();
