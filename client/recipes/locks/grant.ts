@@ -624,7 +624,8 @@ export class Grant implements AsyncDisposable {
 }
 
 /** Returns the state of a lock that is held under this lease. `jeopardy` means that the lease may expire soon. */
-export function stateUnderLease({ state, lapsesInMs, ttlMs, isDisconnected }: Lease): 'held' | 'jeopardy' | 'lost' {
+export function stateUnderLease(lease: Lease): 'held' | 'jeopardy' | 'lost' {
+  const { state, lapsesInMs, ttlMs, isDisconnected } = lease;
   if (state === 'lost') return 'lost';
   return state === 'atRisk' || isDisconnected || lapsesInMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
 }

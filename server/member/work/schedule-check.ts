@@ -93,7 +93,7 @@ function crashesAmong(lost: readonly FailedRun[]): number {
   const spanMs = (lost[0]?.slot ?? 0) - (lost.at(-1)?.slot ?? 0);
   if (spanMs >= DEPLOY_MS) return instancesOf(lost);
   const expired = lost.filter(({ expiredAt }) => expiredAt !== undefined);
-  const firstAt = Math.min(...expired.map(({ expiredAt = Infinity }) => expiredAt));
+  const firstAt = expired.reduce((first, { expiredAt = Infinity }) => Math.min(first, expiredAt), Infinity);
   return expired.some(({ joinedAt = Infinity }) => joinedAt > firstAt) ? instancesOf(expired) : 0;
 }
 

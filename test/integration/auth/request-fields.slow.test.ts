@@ -109,6 +109,7 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'LeaseRevoke: LeaseRevokeRequest.forced': 'Outside a session, every revocation is forced.',
   'LeaseRevoke: LeaseRevokeRequest.lost': 'Outside a session, every revocation counts as a loss.',
   'LeaseRevokeRequest.blocked': NEEDS_MONITOR,
+  'LeaseRevoke: LeaseRevokeRequest.canceled': 'Outside a session, the member ignores it.',
   'Release: GrantReleaseRequest.timed_out': 'Outside a session, the member ignores it.',
   'Release: GrantReleaseRequest.if_surplus': 'Outside a session, the member always releases.',
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',

@@ -1,38 +1,37 @@
 /** Tests the file system calls with which an engine watches its WAL. The calls of the native engine are not counted. */
-import * as fs from 'node:fs';
-import { statfs } from 'node:fs/promises';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ClassicLevelEngine } from '../../../server/storage/engine/classic-level-engine.js';
 import { RocksdbEngine } from '../../../server/storage/engine/rocksdb-engine.js';
 import { needsRocksdb } from '../../harness/rocksdb.js';
 
-const { calls, disk, counted } = vi.hoisted(() => {
-  const names: string[] = [];
-  return {
-    calls: names,
-    /** `blocksOf` replaces the allocated blocks that `stat` reports. */
-    disk: { blocksOf: undefined as ((size: bigint) => bigint) | undefined },
-    counted: (module: object): object =>
-      Object.fromEntries(
-        Object.entries(module).map(([name, value]: [string, unknown]) => {
-          if (typeof value !== 'function' || !/^[a-z]/.test(name)) return [name, value];
-          return [name, vi.fn<(...args: unknown[]) => unknown>((...args) => (names.push(name), value(...args)))];
-        }),
-      ),
-  };
+const calls: string[] = [];
+/** `blocksOf` replaces the allocated blocks that `stat` reports. */
+const disk = { blocksOf: undefined as ((size: bigint) => bigint) | undefined };
+
+// Test files share their modules, which `vi.mock` would not reach once they are loaded.
+beforeEach(() => {
+  for (const module of [fs, fs.promises] as unknown as Record<string, (...args: unknown[]) => unknown>[]) {
+    for (const [name, real] of Object.entries(module)) {
+      if (typeof real !== 'function' || !/^[a-z]/.test(name)) continue;
+      vi.spyOn(module, name).mockImplementation((...args) => {
+        calls.push(name);
+        const result = real(...args);
+        const found = name === 'statSync' ? (result as fs.BigIntStats | undefined) : undefined;
+        if (typeof found?.size === 'bigint' && disk.blocksOf !== undefined) found.blocks = disk.blocksOf(found.size);
+        return result;
+      });
+    }
+  }
+  syncBuiltinESMExports();
 });
-vi.mock('node:fs/promises', async (original) => counted(await original<object>()));
-vi.mock('node:fs', async (original) => {
-  const real = await original<typeof fs>();
-  const statSync = (path: string, options: fs.StatSyncOptions): unknown => {
-    const found = real.statSync(path, options);
-    if (typeof found?.size === 'bigint' && disk.blocksOf !== undefined) found.blocks = disk.blocksOf(found.size);
-    return found;
-  };
-  return counted({ ...real, statSync });
+afterEach(() => {
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
 });
 
 const MIB = 1024 * 1024;
@@ -136,10 +135,9 @@ describe.each([ClassicLevelEngine, ...(needsRocksdb() ? [RocksdbEngine] : [])])(
 
   describe('on a disk that is almost full', () => {
     async function openWithFree(bytes: number) {
-      const space = await statfs(tmpdir());
+      const space = await fs.promises.statfs(tmpdir());
       const setFree = (free: number): void =>
-        void vi.mocked(statfs).mockResolvedValue(Object.assign(space, { bsize: 1, bavail: free }));
-      onTestFinished(() => void vi.mocked(statfs).mockReset());
+        void vi.mocked(fs.promises.statfs).mockResolvedValue(Object.assign(space, { bsize: 1, bavail: free }));
       setFree(bytes);
       const opened = await open();
       await opened.write(1);
