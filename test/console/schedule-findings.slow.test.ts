@@ -1,7 +1,10 @@
 /** A schedule is reported for its own faults, and not for long runs, deploys or forced releases. */
 import { describe, expect, it } from 'vitest';
-import type { CronJob } from '../../client/index.js';
-import { aborted } from '../client/fixture.js';
+import type { CronJob, CronOptions } from '../../client/index.js';
+import { silentLogger } from '../../client/lib/logger.js';
+import { createDeferred } from '../../common/deferred.js';
+import { runFrom } from '../../common/recipes/schedule-records.js';
+import { aborted, startCluster } from '../client/fixture.js';
 import { requirePeer } from '../harness/etcd.js';
 import { everyTenSeconds, hangAfterSuccess } from './incidents.js';
 import { hang, startTimedMember } from './timed-member.js';
@@ -21,7 +24,11 @@ async function start() {
     return seen;
   };
   /** Starts an instance whose job calls `onRun` with a function that kills the instance, and then hangs. */
-  const join = async (name: string, onRun: (kill: () => void) => void, options = everyMinute): Promise<void> => {
+  const join = async (
+    name: string,
+    onRun: (kill: () => void) => void,
+    options: CronOptions = everyMinute,
+  ): Promise<void> => {
     const { app, freeze } = await freezable(name);
     await app.cron('sync', options, () => (onRun(freeze), hang()));
   };
@@ -117,5 +124,62 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
     );
     await clock.advance(3.5 * MINUTE);
     expect(await codes()).toEqual(['schedule-failing']);
+  });
+
+  it('counts runs that block their process into the outageGrace, and then check their lock', async () => {
+    const { clock, codes, freezable, sleep } = await start();
+    const { app, freeze, resume } = await freezable('app');
+    await app.cron('sync', { ...everyMinute, outageGrace: MINUTE }, async (run) => {
+      freeze();
+      await sleep(20_000);
+      try {
+        run.assertHeld();
+      } finally {
+        clock.setTimer(resume, 0);
+      }
+    });
+    await clock.advance(3.5 * MINUTE);
+    expect(await codes()).toEqual(['schedule-failing']);
+  });
+
+  it('omits runs that check their lock in an outage', async () => {
+    const cluster = await startCluster();
+    const app = await cluster.connect('app', { logger: silentLogger });
+    const blocked = createDeferred<void>();
+    await app.cron('sync', { ...everyMinute, outageGrace: MINUTE }, (run) =>
+      blocked.promise.then(() => run.assertHeld()),
+    );
+    await cluster.advance(MINUTE + 2_000);
+    const heal = cluster.isolate(app);
+    await cluster.advance(15_000);
+    blocked.resolve();
+    await cluster.advance(1_000);
+    heal();
+    await cluster.advance(20_000);
+    const { entries } = await app.kv.list({ prefix: 'cron/sync/runs/' });
+    expect(entries.map((kv) => runFrom(kv.text()))).toMatchObject([{ state: 'failed', wasInterrupted: true }]);
+  });
+});
+
+describe.runIf(requirePeer('quorate'))('the history', () => {
+  it('has one run more than `keep` at most, if long runs succeed', async () => {
+    const { client, clock, sleep } = await start();
+    const app = await client('app');
+    await app.cron('sync', { ...everyTenSeconds, keep: 10 }, () => sleep(65_000));
+    const sizes: number[] = [];
+    while (sizes.length < 24) {
+      await clock.advance(10_000);
+      sizes.push((await app.schedules.history('sync')).filter(({ state }) => state !== 'running').length);
+    }
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(11);
+  });
+
+  it('does not grow if each long run kills its instance', async () => {
+    const { client, clock, join } = await start();
+    for (let instances = 0; instances < 5; instances += 1) {
+      await join('app', (kill) => clock.setTimer(kill, 45_000), { ...everyTenSeconds, keep: 5 });
+      await clock.advance(70_000);
+    }
+    expect((await (await client('reader')).schedules.history('sync')).length).toBeLessThanOrEqual(7);
   });
 });

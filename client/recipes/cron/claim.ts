@@ -4,7 +4,7 @@
  * claim ID in `last`, so a lost response does not lose the slots.
  */
 import { type ScheduleKeys, slotOfKey, slotText } from '#common/recipes/schedule-keys.js';
-import { lastFrom, lastText, type RunRecord } from '#common/recipes/schedule-records.js';
+import { lastFrom, lastText, runFrom, type RunRecord } from '#common/recipes/schedule-records.js';
 import { cmp, type Condition, del, get, type LeaseLike, type Op, put } from '../../api/txn.js';
 import { commitWithRetries, isUnavailableOrBusy } from '../runtime/retry.js';
 import { type Random, randomId } from '../../lib/random.js';
@@ -103,9 +103,7 @@ export class Claim {
   ): Promise<void> {
     const { keys } = this.#args;
     const run = keys.runAt(attempt.slot);
-    // The runs that a long run displaces must not push out the earlier ones, with which members compare its duration.
-    const expired = end.state === 'overlapped' ? [] : await this.#expiredRuns(run, keep, signal);
-    const old = expired.map((range) => del(range));
+    const old = (await this.#expiredRuns(run, end, keep, signal)).map((range) => del(range));
     const ops = [put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old];
     const { ok } = await this.#commit(
       this.#owns([attempt, ...unstarted]),
@@ -136,7 +134,7 @@ export class Claim {
   }
 
   /** Returns the ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
-  async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
+  async #expiredRuns(settled: string, end: RunEnd, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { deps, keys } = this.#args;
     const read = deps
       .txn()
@@ -152,7 +150,24 @@ export class Claim {
     const keptFrom = living !== undefined && living < kept ? living : kept;
     // Delete nothing if the ending run's record has expired too: one transaction cannot both write and delete it.
     if (keptFrom > settled) return [];
-    return selectRanges(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, TRIMS_MAX);
+    const isExpired = (kv: KeyValue): boolean => isRun(kv) && kv.key < keptFrom;
+    if (!runs.entries.some(isExpired)) return [];
+    // The runs that a long run displaces must not push out the success with which members compare its duration.
+    const spared = end.state === 'overlapped' ? await this.#longestSuccess(keptFrom, signal) : undefined;
+    return selectRanges(runs.entries, (kv) => isExpired(kv) && kv.key !== spared).slice(0, TRIMS_MAX);
+  }
+
+  /** Returns the key of the longest successful run among the records before the key `end`. */
+  async #longestSuccess(end: string, signal: AbortSignal): Promise<string | undefined> {
+    const { deps, keys } = this.#args;
+    const { results } = await commitWithRetries(deps, { signal }, deps.txn().then(get({ start: keys.runs, end })));
+    let longest: { readonly key: string; readonly ms: number } | undefined;
+    for (const kv of results[0]?.entries ?? []) {
+      const { state, startedAt = 0, endedAt = 0 } = runFrom(kv.text()) ?? {};
+      const ms = endedAt - startedAt;
+      if (state === 'succeeded' && ms >= (longest?.ms ?? 0)) longest = { key: kv.key, ms };
+    }
+    return longest?.key;
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {

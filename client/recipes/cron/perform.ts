@@ -171,7 +171,10 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
     return { state: 'missed' };
   }
   if (run.fate === 'done' && grant.state !== 'lost') return ended('succeeded');
-  const isOutage = grant.heldOn.wasCutOff || (run.fate !== 'done' && run.causes.includes('outage'));
+  const lease = grant.heldOn;
+  // The lease of a connected client is at risk only if the job has blocked the event loop.
+  const wasBlocked = lease.state !== 'held' && deps.state() === 'connected';
+  const isOutage = lease.wasCutOff || (!wasBlocked && run.fate !== 'done' && run.causes.includes('outage'));
   const wasInterrupted = signal.aborted || grant.wasRemoved || isOutage;
   const failed: RunEnd = { ...ended('failed'), ...(wasInterrupted && { wasInterrupted }) };
   if (run.fate === 'done') return { ...failed, error: 'GRANT_LOST: another instance may have run it meanwhile' };
