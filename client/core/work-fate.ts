@@ -8,7 +8,7 @@ export type WorkKind = 'job' | 'batch' | 'partition' | 'item' | 'cronRun' | 'onc
  * - `loss`: the callback no longer owns its work.
  * - `stop`: the error is the reason of a stop. `afterStop`: it is another error, and follows a stop.
  * - `outage`: the error shows that the callback's client could not reach the cluster.
- * - `pause`: the error is a timeout that a pause of the callback's process explains.
+ * - `pause`: the error is a timeout that a pause of the callback's process explains, or reports a late renewal.
  * - `reportedLoss`: the callback has lost a lock that it acquired itself, or a fence has rejected it during an outage.
  * - `stealLoss`: it replaces `reportedLoss` if the callback acquired that lock with `steal`.
  */

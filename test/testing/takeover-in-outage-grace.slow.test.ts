@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { type Client, type Grant, isQuorateError, whenHeld, workSet } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { createDeferred } from '../../common/deferred.js';
+import type { ClientProcess } from '../../testing/client-process.js';
 import type { TestCluster } from '../../testing/index.js';
 import { never, startCluster, waitFor } from '../client/fixture.js';
 import { isNightly } from '../harness/seed.js';
@@ -45,6 +46,11 @@ async function stopMembers(cluster: TestCluster, ms: number): Promise<void> {
   for (const member of cluster.members) cluster.kill(member);
   await cluster.advance(ms);
   for (const member of cluster.members) cluster.restart(member);
+}
+
+/** For the deadline of a lease, a jump of the wall clock equals 2 s of synchronous work. */
+function blockEventLoop(cluster: TestCluster, client: Client): void {
+  (cluster.processOf(client) as ClientProcess).process.jumpWallClock(2_000);
 }
 
 type Handle = Pick<Grant, 'signal' | 'assertHeld'>;
@@ -255,6 +261,49 @@ describe('a holder with both options', () => {
       await cluster.advance(100);
     }
     expect((await stalled.promise).aborted).toBe(true);
+  });
+
+  it.each(['pooled', 'own'])('starts a callback on its %s lease although its renewal is late by then', async (kind) => {
+    const { cluster, holder, standby } = await start();
+    const options = kind === 'own' ? { lease: await holder.lease.grant({ ttl: TTL_MS, ...BOTH }) } : BOTH;
+    const first = await standby.rwLock('b').write();
+    const started: string[] = [];
+    const calls: Promise<unknown>[] = [];
+    for (const name of ['blocking', 'reader']) {
+      const work = (): void => {
+        started.push(name);
+        if (name === 'blocking') blockEventLoop(cluster, holder);
+      };
+      calls.push(holder.rwLock('b').run('read', work, options));
+      await cluster.advance(100);
+    }
+    calls.push(standby.rwLock('b').run('write', () => void started.push('writer')));
+    await cluster.advance(100);
+    await cluster.advanceUntil(Promise.all([first.release(), ...calls]));
+    expect(started).toEqual(['blocking', 'reader', 'writer']);
+  });
+
+  it('acquires a lock on its own lease although other work blocks the event loop at the renewal', async () => {
+    const { cluster, holder } = await start();
+    const lease = await holder.lease.grant({ ttl: TTL_MS, ...BOTH });
+    blockEventLoop(cluster, holder);
+    const blocking = lease.whenDecided().then(() => blockEventLoop(cluster, holder));
+    await cluster.advanceUntil(Promise.all([blocking, holder.mutex('b').acquire({ lease })]));
+  });
+
+  it('stops campaigning if every term blocks the event loop and then throws LEASE_AT_RISK', async () => {
+    const { cluster, holder } = await start();
+    let terms = 0;
+    const work = (term: Handle): void => {
+      terms += 1;
+      blockEventLoop(cluster, holder);
+      if (terms < 20) term.assertHeld();
+    };
+    const leading = holder.election('b').lead(work, BOTH);
+    await expect(cluster.advanceUntil(leading, { timeLimit: 600_000 })).rejects.toMatchObject({
+      code: 'LEASE_AT_RISK',
+    });
+    expect(terms).toBe(11);
   });
 
   it('gets a lease whose grant and binding are slow', async () => {

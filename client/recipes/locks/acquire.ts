@@ -420,7 +420,7 @@ export async function queued(
   if (spec.turn?.isNext() === false) clock.defer(() => hasTurn || attempt.leave());
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
   hasTurn = true;
-  if (lease?.isInGrace === true) await lease.whenDecided({ signal, timeout: Math.max(1, deadlineAt - clock.now()) });
+  while (lease?.isInGrace === true) await lease.whenDecided({ signal, timeout: Math.max(1, deadlineAt - clock.now()) });
   lease?.assertAlive();
   const sentAt = clock.now();
   const retryIf = (error: QuorateError): boolean => {

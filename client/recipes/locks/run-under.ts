@@ -1,4 +1,5 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
+import { whenHeld } from '../../api/when-held.js';
 import { type ProgressOptions, progressTimeoutOf } from '../../api/progress.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
@@ -119,8 +120,9 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 ): Promise<Result> {
   const { signal, lease, timeout = Infinity } = options;
   const calledAt = clock.now();
+  const leftMs = (): number => Math.max(1, calledAt + timeout - clock.now());
   const first = options.lockDelay === undefined ? options : { ...options, [STARTS_LATER]: true };
-  for (let next = first; ; next = { ...first, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
+  for (let next = first; ; next = { ...first, timeout: leftMs() }) {
     tasks.assertMayStart();
     const grant = await acquire(next).catch((error: unknown) => {
       // A request in flight has an unknown outcome, but the client withdraws it, and the callback has not started.
@@ -128,6 +130,8 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
     });
     if (grant === null) return start(grant);
     try {
+      // Another callback may have blocked the event loop since the grant. A late renewal must not cost the lock.
+      while (grant.heldOn.isInGrace && !grant.heldOn.isLapsed) await whenHeld(grant, { signal, timeout: leftMs() });
       tasks.assertMayStart(signal);
       grant.assertHeld();
     } catch (error) {

@@ -32,8 +32,7 @@ export function carriedCauses(deps: CauseDeps, error: unknown, lease: Lease, sta
   // Overload and the outage of another client do not count.
   const isOutage = (one: unknown): boolean => {
     if (!hasTimedOutBehindHolder && aroseInside(one, 'unavailable') && precedesRecovery(one)) return true;
-    // The next renewal often arrives before the callback has ended.
-    if (aroseInside(one, 'lateRenewal')) return true;
+    if (aroseInside(one, 'lateRenewal')) return !isConnected;
     if (isConnected && !lease.isInGrace) return false;
     if (isInGrace(one)) return true;
     if (!isUnavailable(one)) return false;
@@ -41,6 +40,8 @@ export function carriedCauses(deps: CauseDeps, error: unknown, lease: Lease, sta
     return !isTimeoutWhileConnected;
   };
   const isDueToPause = (one: unknown): boolean => {
+    // The callback itself can delay each renewal, so this error must not be excused without a limit.
+    if (aroseInside(one, 'lateRenewal')) return true;
     const origin = originOf(one);
     if (origin?.timeout === undefined || origin.serial < started) return false;
     return deps.tasks.pauses.explains(origin.timeout, deps.clock.now());
