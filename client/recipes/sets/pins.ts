@@ -9,7 +9,7 @@ const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as cons
  * A partition first returns about as soon as between workers of 0.9.0.
  */
 const STALL_PIN_MS = {
-  partition: { min: 120_000, max: 1_800_000 },
+  partition: { min: 30_000, max: 1_800_000 },
   item: { min: 300_000, max: 1_800_000 },
 } as const;
 /** The most items whose earlier stays are remembered. */

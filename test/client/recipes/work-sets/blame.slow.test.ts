@@ -40,9 +40,9 @@ describe('partitions', () => {
     checkBrokenWorkers({ count: 12, isPartitions: true }, 'block'));
 
   /** The first partition of the worker `a` hangs there, and works elsewhere. */
-  async function startWithStall() {
+  async function startWithStall(ageMs = 11 * MINUTE) {
     const fleet = await startFleet(12, { isPartitions: true });
-    await fleet.startsIn(11 * MINUTE);
+    await fleet.startsIn(ageMs);
     const [key] = fleet.keysOf('a');
     fleet.world.faultOf = (one, worker) => one === key && worker === 'a' && 'hang';
     return fleet;
@@ -54,6 +54,15 @@ describe('partitions', () => {
     expect(shares()).toEqual([3, 4, 5]);
     world.faultOf = () => false;
     await startsIn(150_000);
+    expect(shares()).toEqual([4, 4, 4]);
+  });
+
+  it('have even shares again within a minute of a stall early in a run, as in 0.9.0', async () => {
+    const { world, startsIn, shares } = await startWithStall(5_000);
+    await startsIn(30_000);
+    expect(shares()).toEqual([3, 4, 5]);
+    world.faultOf = () => false;
+    await startsIn(45_000);
     expect(shares()).toEqual([4, 4, 4]);
   });
 
