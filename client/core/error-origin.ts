@@ -8,6 +8,8 @@ export interface Origin {
   readonly kind: 'loss' | 'stealLoss' | 'unavailable' | 'connectedTimeout' | 'lateRenewal';
   /** A loss has the number of its lock or lease. Any other error gets a number when it is created. */
   readonly serial: number;
+  /** Set if the error reports that the lease with this ID was in its outage grace. */
+  readonly lease?: string;
   /** Set if the error is the timeout of a call of the application. */
   readonly timeout?: CallTimeout;
 }

@@ -26,18 +26,22 @@ export function outageGraceOf({ outageGrace }: OutageOptions): number | undefine
 }
 
 /** Returns the LEASE_AT_RISK error of a lease in its outage grace. */
-export function inGrace(lease: string, cause = 'is in its outageGrace'): QuorateError {
-  const detail = `lease ${lease} ${cause}, so another process may have taken over; whenHeld(lock) waits for the cluster`;
-  return Object.defineProperty(new QuorateError('LEASE_AT_RISK', { detail }), IN_GRACE, {});
+export function inGrace(lease: string): QuorateError {
+  return withOrigin(atRisk(lease, 'is in its outageGrace'), { kind: 'unavailable', serial: nextSerial(), lease });
 }
 
 /** Like `inGrace`, for a lease with `releaseOnDisconnect` that is at risk only because its renewal is late. */
 export function renewedLate(lease: string): QuorateError {
-  const error = inGrace(lease, 'has releaseOnDisconnect and no recent renewal');
+  const error = atRisk(lease, 'has releaseOnDisconnect and no recent renewal');
   return withOrigin(error, { kind: 'lateRenewal', serial: nextSerial() });
 }
 
-/** Returns whether `error` comes from `inGrace`. */
+function atRisk(lease: string, cause: string): QuorateError {
+  const detail = `lease ${lease} ${cause}, so another process may have taken over; whenHeld(lock) waits for the cluster`;
+  return Object.defineProperty(new QuorateError('LEASE_AT_RISK', { detail }), IN_GRACE, {});
+}
+
+/** Returns whether `error` comes from `inGrace` or `renewedLate`. */
 export function isInGrace(error: unknown): boolean {
   return IN_GRACE in Object(error);
 }

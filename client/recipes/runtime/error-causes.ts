@@ -32,6 +32,8 @@ export function carriedCauses(deps: CauseDeps, error: unknown, lease: Lease, sta
   // Overload and the outage of another client do not count.
   const isOutage = (one: unknown): boolean => {
     if (!hasTimedOutBehindHolder && aroseInside(one, 'unavailable') && precedesRecovery(one)) return true;
+    // After a disconnect, an outage grace can begin and end without a renewal gap.
+    if (aroseInside(one, 'unavailable') && originOf(one)?.lease === lease.id) return true;
     if (aroseInside(one, 'lateRenewal')) return !isConnected;
     if (isConnected && !lease.isInGrace) return false;
     if (isInGrace(one)) return true;

@@ -390,3 +390,28 @@ it('ends a hung job at last although every renewal is late', async () => {
   }
   expect(await hasFailed()).toBe(true);
 });
+
+it.each([
+  { options: GRACE, outageMs: 20_000 },
+  { options: { ...GRACE, releaseOnDisconnect: true }, outageMs: 3_000 },
+])('a term with $options runs again if its LEASE_AT_RISK surfaces after the outage', async ({ options, outageMs }) => {
+  const { cluster, client, sleep } = await startWithClients();
+  let runs = 0;
+  const body = async (term: { assertHeld(): void }): Promise<void> => {
+    if (++runs > 1) return;
+    try {
+      await sleep(outageMs - 500);
+      term.assertHeld();
+    } finally {
+      await sleep(15_000);
+    }
+  };
+  const hasFailed = rejectionOf(client.election('e').lead(body, options));
+  await waitFor(cluster, () => runs > 0);
+  await cluster.advance(200);
+  cluster.kill('m1');
+  await cluster.advance(outageMs);
+  await cluster.recover();
+  await cluster.advance(40_000);
+  expect({ runs, hasFailed: await hasFailed() }).toEqual(REPEATED);
+});
