@@ -1,12 +1,13 @@
 import type { ItemFailure } from '#common/recipes/sets.js';
+import { BoundedMap } from '../../lib/bounded-map.js';
 import type { SetSpec } from './item-source.js';
 import { Probation } from './probation.js';
 
 /** How long an item stays, by the reason of its arrival: it was overdue, or has failed only on other workers. */
 const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as const;
 /**
- * A single stall moves an item, and says little about its former worker. The stay therefore doubles with each such move.
- * A partition first returns about as soon as between workers of 0.9.0.
+ * How long an item stays after a stall has moved it. One stall does not prove that its former worker is broken, so the time
+ * starts at `min`, and doubles with each further move. The minimum of a partition is the probation of a worker in 0.9.0.
  */
 const STALL_PIN_MS = {
   partition: { min: 30_000, max: 1_800_000 },
@@ -20,8 +21,7 @@ export class Pins {
   readonly #noun: SetSpec['noun'];
   readonly #endsAt = new Map<string, number>();
   readonly #healthy = new Set<string>();
-  /** From the least to the most recently started. */
-  readonly #probations = new Map<string, Probation>();
+  readonly #probations = new BoundedMap<string, Probation>(PROBATIONS_MAX);
   /** No pin ends before this time. */
   #nextEndAt = Infinity;
 
@@ -72,12 +72,8 @@ export class Pins {
   }
 
   #probationOf(id: string): Probation {
-    const probations = this.#probations;
-    const probation = probations.get(id) ?? new Probation(STALL_PIN_MS[this.#noun]);
-    probations.delete(id);
-    probations.set(id, probation);
-    const [oldest = id] = probations.keys();
-    if (probations.size > PROBATIONS_MAX) probations.delete(oldest);
+    const probation = this.#probations.get(id) ?? new Probation(STALL_PIN_MS[this.#noun]);
+    this.#probations.set(id, probation);
     return probation;
   }
 }

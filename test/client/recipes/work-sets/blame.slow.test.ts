@@ -48,21 +48,15 @@ describe('partitions', () => {
     return fleet;
   }
 
-  it('have even shares again within three minutes of a single stall', async () => {
-    const { world, startsIn, shares } = await startWithStall();
+  it.each([
+    { when: 'within three minutes of a single stall', ageMs: 11 * MINUTE, evenAfterMs: 150_000 },
+    { when: 'within 75 s of a hang early in a run', ageMs: 5_000, evenAfterMs: 45_000 },
+  ])('have even shares again $when', async ({ ageMs, evenAfterMs }) => {
+    const { world, startsIn, shares } = await startWithStall(ageMs);
     await startsIn(30_000);
     expect(shares()).toEqual([3, 4, 5]);
     world.faultOf = () => false;
-    await startsIn(150_000);
-    expect(shares()).toEqual([4, 4, 4]);
-  });
-
-  it('have even shares again within a minute of a stall early in a run, as in 0.9.0', async () => {
-    const { world, startsIn, shares } = await startWithStall(5_000);
-    await startsIn(30_000);
-    expect(shares()).toEqual([3, 4, 5]);
-    world.faultOf = () => false;
-    await startsIn(45_000);
+    await startsIn(evenAfterMs);
     expect(shares()).toEqual([4, 4, 4]);
   });
 
