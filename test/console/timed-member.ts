@@ -2,6 +2,7 @@
 import { expect, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import type { Clock } from '../../client/lib/clock.js';
+import type { InProcessMember } from '../../client/transport/memory-transport.js';
 import type { Finding } from '../../ctl/inspect/index.js';
 import { createConfig, startServer, TestClock } from '../../server/index.js';
 import { runCtl } from '../ctl/fake-host.js';
@@ -28,21 +29,30 @@ export async function startTimedMember() {
     clients.push(await connect(server, { name, clock, logger: silent, ...(namespace !== '' && { namespace }) }));
     return clients.at(-1) as Client;
   };
-  /** Returns a client whose timers stop at `freeze`, as in a process that is killed, or paused until `resume`. */
+  /** Returns a client whose timers and responses stop at `freeze`, as in a process that is killed, or paused until `resume`. */
   const freezable = async (name: string) => {
     let due: (() => void)[] | undefined;
+    const whenRunning = (run: () => void): void => void (due === undefined ? run() : due.push(run));
     const own: Clock = {
       now: () => clock.now(),
       wallTime: () => clock.wallTime(),
       defer: (callback) => clock.defer(callback),
       setTimer: (callback, ms) => {
         let isCanceled = false;
-        const run = (): void => void (isCanceled || callback());
-        const timer = clock.setTimer(() => (due === undefined ? run() : due.push(run)), ms);
+        const timer = clock.setTimer(() => whenRunning(() => isCanceled || callback()), ms);
         return { cancel: () => ((isCanceled = true), timer.cancel()) };
       },
     };
-    const app = await connect(server, { name, clock: own, logger: silent, namespace: 'shop/' });
+    const inProcess: InProcessMember = {
+      unary: (method, request, options, done) =>
+        server.inProcess.unary(method, request, options, (...result) => whenRunning(() => done(...result))),
+      stream: (method, metadata, handler) =>
+        server.inProcess.stream(method, metadata, {
+          onMessage: (bytes) => whenRunning(() => handler.onMessage(bytes)),
+          onEnd: (status) => whenRunning(() => handler.onEnd(status)),
+        }),
+    };
+    const app = await connect({ ...server, inProcess }, { name, clock: own, logger: silent, namespace: 'shop/' });
     clients.push(app);
     const resume = (): void => {
       const late = due ?? [];
