@@ -32,8 +32,9 @@ export function leaseWarning(event: LeaseEvent): string | undefined {
     case 'leaseAtRisk': {
       const cause = event.isDisconnected ? 'its connection broke' : 'its keepalive is overdue';
       const end = event.isDisconnected ? 'the grace period of releaseOnDisconnect ends' : 'it expires';
-      const next = event.outageGraceMs ? `its outageGrace of ${event.outageGraceMs} ms starts` : end;
-      return `lease ${event.lease} is at risk: ${cause}, and ${next} in ${Math.round(event.remainingMs)} ms`;
+      const when = `in ${Math.round(event.remainingMs)} ms`;
+      const grace = `its outageGrace of ${event.outageGraceMs} ms ${event.remainingMs > 0 ? `starts ${when}` : 'has started'}`;
+      return `lease ${event.lease} is at risk: ${cause}, and ${event.outageGraceMs ? grace : `${end} ${when}`}`;
     }
     case 'leaseLost':
       return `lease ${event.lease} is lost: it expired in an outage or behind a blocked event loop, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`;

@@ -7,7 +7,7 @@ import { nextSerial, withOrigin } from '../core/error-origin.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
-import { elapsedAtMost, type LeaseState, type Moment, momentOf } from '../core/lease-deadline.js';
+import { elapsedAtMost, type LeaseState, type Moment, momentOf, takeoverMsOf } from '../core/lease-deadline.js';
 import { RenewalGaps } from '../core/renewal-gaps.js';
 import { leaseTermsOf } from '../core/lease-terms.js';
 import { assertNotLost, inGrace, type OutageOptions, renewedLate } from '../core/outage-options.js';
@@ -56,6 +56,9 @@ const UNBOUND_WARNING =
 const UNBOUND_IN_GRACE_WARNING =
   'releaseOnDisconnect has no effect, so only outageGrace applies: the leader is etcd or older than Quorate 0.10.0, ' +
   'the cluster cannot reach feature level 8, the member runs in this process, or it has reached its limit of such leases';
+const SHORT_GRACE_WARNING =
+  'the outageGrace of a lease with releaseOnDisconnect is shorter than its ttl. It starts about 1 s after the last renewal, ' +
+  'so the lease survives shorter pauses and outages than without the option';
 const NO_OUTAGE_GRACE_WARNING =
   'outageGrace applies only in this client: the server is etcd, or the cluster cannot reach feature level 8, ' +
   'so the leader does not wait for clients after an outage';
@@ -297,8 +300,10 @@ export class Lease implements AsyncDisposable {
 
   /** @internal Ends a lease that its keeper has lost. Applications listen to `signal`. */
   onLost(): void {
-    this.#loss = elapsedAtMost(this.#renewedAt, momentOf(this.#args.deps.clock)) < this.ttlMs ? 'early' : 'onTime';
-    const isConnected = !this.isDisconnected && this.#args.deps.state() === 'connected';
+    const { deps, reconnectMs, outage } = this.#args;
+    const deadlineMs = Math.min(this.ttlMs, takeoverMsOf(reconnectMs, outage?.ms) + (outage?.ms ?? 0));
+    this.#loss = elapsedAtMost(this.#renewedAt, momentOf(deps.clock)) < deadlineMs ? 'early' : 'onTime';
+    const isConnected = !this.isDisconnected && deps.state() === 'connected';
     this.#wasLostInOutage = this.#loss === 'onTime' || !isConnected;
     this.#hasExpiredConnected = this.#loss === 'onTime' && isConnected;
     this.end(this.isDisconnected ? NOT_RECONNECTED : 'it was not renewed in time, or the cluster has removed it');
@@ -416,6 +421,7 @@ export class Leases {
 
   /**
    * Grants a lease and keeps it alive in the background. Rejects with LEASE_LOST if the response took the whole TTL.
+   * With both `releaseOnDisconnect` and `outageGrace`, it also rejects if the response took longer than that grace period.
    *
    * @example
    * ```ts
@@ -432,6 +438,8 @@ export class Leases {
     const pooled = (settings as { [POOLED]?: PooledLease })[POOLED];
     warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'ttl', ttl);
     warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'outageGrace', outageGraceMs);
+    if (reconnectMs !== undefined && (outageGraceMs ?? Infinity) < ttl)
+      warnOnce(this.#deps.logger, SHORT_GRACE_WARNING, SHORT_GRACE_WARNING);
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#deps.clock);
     const granted = {

@@ -6,7 +6,7 @@
  * client: sent + ttl x (1 - CLOCK_DRIFT); server: received + ttl
  *
  * With both `releaseOnDisconnect` and `outageGrace`, a close that the client does not see can end the lease sooner. A
- * renewal then confirms the lease only for the shortest time from a disconnect to that end.
+ * renewal then confirms the lease only for the shortest time from a disconnect to that end, and the outage grace follows.
  */
 import { WITNESS_DELAY_MS } from '#common/binding-epoch.js';
 import type { Clock } from '../lib/clock.js';
@@ -40,13 +40,18 @@ export function elapsedAtMost(from: Moment, to: Moment): number {
   return elapsedMs(from, to) * (1 + CLOCK_DRIFT);
 }
 
+/** Returns the shortest time from a disconnect until the leader ends a lease with both options. Infinity without both. */
+export function takeoverMsOf(reconnectMs = Infinity, outageGraceMs = 0): number {
+  return outageGraceMs > 0 ? Math.max(reconnectMs, WITNESS_DELAY_MS) : Infinity;
+}
+
 /**
  * Whether the client can rely on a lease.
  *
  * - `held`: the lease has not expired.
  * - `atRisk`: the lease may have expired, and awaits the cluster's confirmation. Its `outageGrace` is running, or the
- *   wall clock suggests that the machine was suspended. With both `outageGrace` and `releaseOnDisconnect`, a lease is also
- *   at risk while its last renewal is older than 1 s and the `grace` of a disconnect.
+ *   wall clock suggests that the machine was suspended. With `releaseOnDisconnect`, the `outageGrace` already starts when
+ *   the last renewal is older than both 1 s and the `grace` of a disconnect.
  * - `lost`: the lease was revoked, or has or may have expired. This state is final.
  */
 export type LeaseState = 'held' | 'atRisk' | 'lost';
@@ -57,7 +62,6 @@ export class LeaseDeadline {
   #isLost = false;
   readonly #reconnectMs: number;
   readonly #outageGraceMs: number;
-  /** The shortest time from a disconnect until the leader ends a lease with an outage grace. Infinity without one. */
   readonly #takeoverMs: number;
   /** When the connection to which the lease was bound broke, unless a renewal has succeeded since. */
   disconnectedAt: Moment | undefined;
@@ -66,7 +70,7 @@ export class LeaseDeadline {
   constructor(sent: Moment, ttlMs: number, reconnectMs = Infinity, outageGraceMs = 0) {
     this.#outageGraceMs = outageGraceMs;
     this.#reconnectMs = reconnectMs * RECONNECT_SHARE;
-    this.#takeoverMs = outageGraceMs > 0 ? Math.max(reconnectMs, WITNESS_DELAY_MS) : Infinity;
+    this.#takeoverMs = takeoverMsOf(reconnectMs, outageGraceMs);
     this.#sent = sent;
     this.#ttlMs = ttlMs;
   }
@@ -102,7 +106,8 @@ export class LeaseDeadline {
 
   /** The monotonic time at which the lease is lost unless it is renewed. */
   get lostAt(): number {
-    return this.#isLost ? -Infinity : this.expiresAt + this.#outageGraceMs;
+    const takeoverAt = this.#sent.now + this.#takeoverMs * (1 - CLOCK_DRIFT);
+    return this.#isLost ? -Infinity : Math.min(this.expiresAt, takeoverAt) + this.#outageGraceMs;
   }
 
   /** When the next renewal is due: after a third of the time for which the last one confirms the lease. */
@@ -110,10 +115,10 @@ export class LeaseDeadline {
     return this.#sent.now + Math.min(this.#ttlMs, this.#takeoverMs) / 3;
   }
 
-  /** When the client warns of a missing renewal: after two thirds of the TTL. */
+  /** When the client warns of a missing renewal: after two thirds of the TTL, or half of an earlier outage grace. */
   get warnAt(): number {
     const thirdMs = this.#ttlMs / 3;
-    return this.#sent.now + thirdMs + thirdMs;
+    return Math.min(this.#sent.now + thirdMs + thirdMs, this.#sent.now + this.#takeoverMs + this.#outageGraceMs / 2);
   }
 
   get ttlMs(): number {

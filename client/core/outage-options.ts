@@ -8,8 +8,8 @@ export interface OutageOptions {
   /**
    * For how many milliseconds after its TTL an unrenewed lease is at risk instead of lost, up to a day. Meanwhile, no
    * signal aborts and fenced writes continue, but `assertHeld` throws, because another process may have taken over. Use
-   * it only for fenced or idempotent work. With `releaseOnDisconnect`, it also starts when the grace period of a
-   * disconnect ends, and `assertHeld` also throws while a renewal is late. Default: 0.
+   * it only for fenced or idempotent work. With `releaseOnDisconnect`, it starts at the earliest takeover instead, about
+   * 1 s after the last renewal. Default: 0.
    */
   readonly outageGrace?: number | undefined;
 }

@@ -199,13 +199,56 @@ describe('a holder with both options', () => {
     expect([lock.state, lock.remainingMs, passes(lock)]).toEqual(['jeopardy', 0, false]);
   });
 
-  it('keeps its signal for the TTL and the outage grace of a pause', async () => {
+  it('keeps its signal for the outage grace of a pause', async () => {
     const { cluster, balancer, holder, lock } = await start();
     balancer.refuse(holder);
     cluster.pause(holder);
-    await cluster.advance(TTL_MS + BOTH.outageGrace - 1_000);
+    await cluster.advance(BOTH.outageGrace);
     cluster.resume(holder);
     expect([passes(lock), lock.signal.aborted]).toEqual([false, false]);
+  });
+
+  it.each([2_000, 30_000])('runs beside its successor for less than its outageGrace of %i ms', async (outageGrace) => {
+    const { cluster, balancer, holder, standby } = await start();
+    const lock = await holder.mutex('b').acquire({ ...BOTH, outageGrace });
+    const successor = standby.mutex('b').acquire();
+    await cluster.advance(1_000);
+    balancer.refuse(holder);
+    balancer.disconnectMembers(holder);
+    await cluster.advanceUntil(successor, { timeLimit: TAKEOVER_MS });
+    await cluster.advance(outageGrace);
+    expect(lock.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
+  });
+
+  it('records a job that has finished in an outage beyond an outageGrace that is shorter than the TTL', async () => {
+    const { cluster, holder } = await start();
+    const queue = holder.queue('jobs', { value: z.string() });
+    await queue.add('job');
+    let runs = 0;
+    const finish = createDeferred<void>();
+    queue.process(() => ((runs += 1), finish.promise), { ...BOTH, outageGrace: 2_000 }).catch(() => undefined);
+    await cluster.advance(1_000);
+    const heal = cluster.partition(cluster.members);
+    finish.resolve();
+    await cluster.advance(5_000);
+    heal();
+    await cluster.advance(3 * TTL_MS);
+    expect(runs).toBe(1);
+  });
+
+  it.each([
+    [TTL_MS, ['has started', 'is lost']],
+    [2_000, ['is shorter than its ttl', 'has started', 'is lost']],
+  ])('with an outageGrace of %i ms warns %j when it is isolated', async (outageGrace, expected) => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const cluster = await startCluster({ members: 3 });
+    const holder = await cluster.connect('holder', { logger });
+    await holder.lease.grant({ ...BOTH, ttl: TTL_MS, outageGrace });
+    cluster.isolate(holder);
+    await cluster.advance(outageGrace + 1_000);
+    const aboutLease = warnings.filter((text) => text.includes('lease'));
+    expect(aboutLease).toEqual(expected.map((text) => expect.stringContaining(text)));
   });
 
   it('has no result of a callback that returns after an unseen takeover', async () => {
@@ -330,17 +373,6 @@ describe('a holder with both options', () => {
     expect(lock.signal.aborted).toBe(true);
   });
 
-  it.each([
-    [4_999, 0],
-    [5_000, 1],
-  ])('with a lockDelay of %i ms logs %i warnings that releaseOnDisconnect has no effect', async (lockDelay, count) => {
-    const warnings: string[] = [];
-    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-    const client = await (await startCluster({ members: 3 })).connect('holder', { logger });
-    await client.mutex('delayed').acquire({ releaseOnDisconnect: true, outageGrace: 5_000, lockDelay });
-    expect(warnings).toEqual(Array(count).fill(expect.stringContaining('lockDelay is at least its outageGrace')));
-  });
-
   it('is never held again if its lock was stolen during a disconnect that is shorter than the TTL', async () => {
     const { cluster, balancer, holder, lock, standby } = await start();
     balancer.refuse(holder);
@@ -392,12 +424,12 @@ describe('a standby takes over', () => {
     await waitFor(cluster, () => taken.length === 1, TAKEOVER_MS);
   });
 
-  it('within 2 s and a lockDelay that is shorter than the outage grace', async () => {
+  it.each([1_000, 6_000])('within 2 s and a lockDelay of %i ms', async (lockDelay) => {
     const { cluster, holder, standby } = await start();
-    await holder.mutex('delayed').acquire({ ...BOTH, lockDelay: 1_000 });
+    await holder.mutex('delayed').acquire({ ...BOTH, outageGrace: 5_000, lockDelay });
     await cluster.advance(1_000);
     cluster.kill(holder);
-    await cluster.advanceUntil(standby.mutex('delayed').acquire({ timeout: TAKEOVER_MS + 1_000 }));
+    await cluster.advanceUntil(standby.mutex('delayed').acquire({ timeout: TAKEOVER_MS + lockDelay }));
   });
 
   it('within 2 s although another client loses its connections all the time', async () => {

@@ -57,7 +57,7 @@ export class WorkerLease implements HeldLease {
     const now = sharedClock.now();
     const riskAt = this.#deadline.warnAt;
     const isAtRisk = now >= riskAt;
-    if (isAtRisk && !this.#isAtRisk) this.events.onRisk(this.remainingMs);
+    if (isAtRisk && !this.#isAtRisk) this.events.onRisk(this.confirmedMs);
     this.#isAtRisk = isAtRisk;
     const nextAt = isAtRisk ? Math.min(this.#deadline.lostAt, now + this.ttlMs / 3) : riskAt;
     this.#timer = sharedClock.setTimer(() => this.#check(), Math.max(1, nextAt - now));

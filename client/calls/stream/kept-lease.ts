@@ -47,7 +47,7 @@ export interface GrantedLease {
 export interface LeaseEvents {
   /** Called when a renewal sent at `sent` succeeds. `marginMs` is the time that the lease had left before it. */
   onRenewed(marginMs: number, sent: Moment): void;
-  /** Called when two thirds of the TTL have passed without a successful renewal. */
+  /** Called at `LeaseDeadline.warnAt`, unless a renewal has succeeded. */
   onRisk(remainingMs: number): void;
   /** Called after a renewal that has bound the lease to its connection, or has shown that the cluster cannot do that. */
   onBinding?(isBound: boolean): void;
@@ -169,7 +169,7 @@ export class KeptLease implements HeldLease {
     this.#renewTimer = this.#clock.setTimer(renew, Math.max(0, this.#deadline.renewAt - now));
     this.#awaitLoss();
     const { warnAt } = this.#deadline;
-    this.#riskTimer = this.#clock.setTimer(() => this.#events.onRisk(this.remainingMs), Math.max(0, warnAt - now));
+    this.#riskTimer = this.#clock.setTimer(() => this.#events.onRisk(this.confirmedMs), Math.max(0, warnAt - now));
   }
 
   renewLater(renew: () => void, pauseMs: number): void {

@@ -19,7 +19,6 @@ import type { OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
-import { warnOnce } from '../../lib/logger.js';
 import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import {
@@ -227,9 +226,6 @@ async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>)
   }
 }
 
-const LONG_DELAY_WARNING =
-  'releaseOnDisconnect has no effect on a lease with a lock whose lockDelay is at least its outageGrace, so the TTL applies';
-
 export interface AcquireCall {
   readonly spec: GrantSpec;
   readonly mayWait: boolean;
@@ -294,8 +290,6 @@ async function attemptOnce(
   const { lapses } = lease;
   const { writes } = deps.caller;
   lease.locks.mayDelay ||= (options.lockDelay ?? 0) > 0;
-  if (lease.graceMs !== undefined && (options.lockDelay ?? 0) >= (lease.outage?.ms ?? Infinity))
-    warnOnce(deps.logger, LONG_DELAY_WARNING, LONG_DELAY_WARNING);
   try {
     const either = attempt.signal === deps.tasks.stopSignal ? deps.tasks.stopSignalOr(lease.signal) : undefined;
     const granted = await underLease(

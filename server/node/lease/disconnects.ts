@@ -21,7 +21,6 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Term } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
-import type { GrantView } from '../../state/grant/grant-table.js';
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { LeaseBinding } from '../ports.js';
 import type { ReadWaiter } from '../read/revision-waits.js';
@@ -42,7 +41,6 @@ export interface DisconnectsDeps {
   readonly term: Term;
   readonly clock: Clock;
   readonly leases: Pick<LeaseView, 'get'>;
-  readonly grants: Pick<GrantView, 'hasLockDelay'>;
   readonly outages: Pick<Outages, 'hasWitness' | 'wasDisturbed'>;
   /** Requests a linearizable read (ReadIndex). Throws TOO_MANY_REQUESTS or STOPPED. */
   readonly read: (waiter: ReadWaiter) => void;
@@ -176,18 +174,8 @@ export class Disconnects {
         if (!outages.hasWitness(grace.seriesAt, respondAfter)) continue;
       }
       this.#graces.delete(id);
-      if (!this.#hasCoveringDelay(id)) this.#due.set(id, grace.disconnectedAt);
+      this.#due.set(id, grace.disconnectedAt);
     }
-  }
-
-  /**
-   * Whether a lock on the lease has a lock-delay that covers the outage grace. Its holder must have stopped when the delay
-   * ends, but a holder that has not seen the disconnect starts its outage grace only after the TTL.
-   */
-  #hasCoveringDelay(id: bigint): boolean {
-    const { leases, grants } = this.#deps;
-    const outageGraceMs = leases.get(id)?.outageGraceMs;
-    return outageGraceMs !== undefined && grants.hasLockDelay(id, outageGraceMs);
   }
 
   /** Adds a notice to the newest series, or starts another. Returns the start of the series. */

@@ -26,7 +26,7 @@ export interface LeasesDeps {
   readonly boot: number;
   /** Returns the current state machine and the last applied entry. */
   readonly state: () => {
-    readonly machine: Pick<StateMachine, 'leases' | 'grants' | 'sessions'>;
+    readonly machine: Pick<StateMachine, 'leases' | 'sessions'>;
     readonly applied: EntryId;
   };
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
@@ -156,7 +156,6 @@ export class Leases {
     this.#keeper = new LeaseKeeper({
       term: raft.term,
       leases: machine.leases,
-      grants: machine.grants,
       clock,
       propose,
       read,

@@ -186,9 +186,9 @@ export class GrantTable {
     return (this.#leases.get(lease)?.size ?? 0) + (this.#extraLoads.get(lease) ?? 0);
   }
 
-  /** Whether any holder or waiter on the lease has requested a lock-delay of at least `minMs`. */
-  hasLockDelay(lease: bigint, minMs = 1): boolean {
-    return [...(this.#leases.get(lease)?.values() ?? [])].some(({ lockDelayMs }) => lockDelayMs >= minMs);
+  /** Whether any holder or waiter on the lease has requested a lock-delay. */
+  hasLockDelay(lease: bigint): boolean {
+    return [...(this.#leases.get(lease)?.values() ?? [])].some(({ lockDelayMs }) => lockDelayMs > 0);
   }
 
   namesOnLease(lease: bigint): readonly ByteString[] {

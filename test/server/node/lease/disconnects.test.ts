@@ -13,7 +13,6 @@ describe('the grace period before the lease of a disconnected client expires', (
       term: 1,
       clock,
       leases: new Map(),
-      grants: { hasLockDelay: () => false },
       outages: new Outages(),
       read: (read) => reads.push(read),
       requestTimeoutMs: 60_000,

@@ -27,7 +27,6 @@ class KeeperFixture {
       outages: new Outages(),
       term: TERM,
       leases: this.machine.leases,
-      grants: this.machine.grants,
       clock: this.clock,
       propose: (command) => {
         if (this.isRefusing) return { ok: false, reason: 'tooManyUncommitted' };

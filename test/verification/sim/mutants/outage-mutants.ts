@@ -26,6 +26,25 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     ],
   },
   {
+    name: 'outage: grace with both options starts after the TTL',
+    focus: outageWith({
+      releaseOnDisconnect: true,
+      hasUnseenClose: true,
+      outage: 'none',
+      fault: 'isolated',
+      hasSteal: false,
+      returnsEarly: false,
+    }),
+    hazard: 'After a close that the holder does not see, it runs beside its successor for longer than its outageGrace.',
+    replacements: [
+      {
+        file: 'client/core/lease-deadline.ts',
+        find: 'Math.min(this.expiresAt, takeoverAt)',
+        replace: 'this.expiresAt',
+      },
+    ],
+  },
+  {
     name: 'outage: renewal confirms the locks of a lease',
     focus: outageWith({ ...STEAL, fault: 'isolated' }),
     hazard: 'A lock that was stolen during the grace is held again.',

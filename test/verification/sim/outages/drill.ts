@@ -1,4 +1,5 @@
 /** An outage drill: holders with and without `outageGrace` meet an outage, and one of them has a fault of its own. */
+import { CLOCK_DRIFT } from '../../../../client/core/lease-deadline.js';
 import type { Random } from '../../../../server/lib/random.js';
 import { between, chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
 import { drawOutages, type OutageScenario } from '../plan/draw-outages.js';
@@ -53,6 +54,7 @@ export class OutageDrill {
   async run(): Promise<void> {
     const world = this.#world;
     const { outage, outageMs, outageGrace, ttl, returnsEarly, hasSteal, fault, releaseOnDisconnect } = this.#scenario;
+    const { hasUnseenClose } = this.#scenario;
     await this.#start();
     const before = [...this.#holds.all];
     const restore = outage === 'restore' ? await this.#copyDisks() : undefined;
@@ -68,10 +70,12 @@ export class OutageDrill {
       const lapseMs = hasSteal ? faultAtMs + ttl - world.time.nowMs : 0;
       await world.sleep(Math.max(lapseMs, between(this.#random, 0, pick(this.#random, [100, ttl]))));
     } else if (outage !== 'restore') await this.#expectHolders(backAtMs + ttl + HANDOVER_MS, victim);
+    if (hasUnseenClose && fault === 'isolated' && outage === 'none' && !returnsEarly && !hasSteal)
+      await this.#expectEndWithinGrace(victim);
     world.trace.line('all faults have ended');
     victim?.heal();
     await world.sleep(ttl + HANDOVER_MS);
-    // After a disconnect, the outage grace starts up to a TTL earlier.
+    // With `releaseOnDisconnect`, the outage grace starts up to a TTL earlier.
     const survivedMs = outageGrace - (releaseOnDisconnect ? ttl : 0);
     // A client gives up its leases if a restore has lost one of its writes.
     for (const hold of outage === 'restore' ? [] : before) {
@@ -103,6 +107,14 @@ export class OutageDrill {
     }
     await this.#expectHolders(world.time.nowMs + ttl);
     await world.sleep(between(this.#random, 0, ttl / 2));
+  }
+
+  /** Call it when successors have replaced `victim`. */
+  async #expectEndWithinGrace(victim: Application | undefined): Promise<void> {
+    await this.#world.sleep(this.#scenario.outageGrace * (1 + CLOCK_DRIFT));
+    for (const hold of this.#holds.all)
+      if (hold.holder === victim && !hold.lock.signal.aborted)
+        this.#report('overlap', `${describeHold(hold)} runs beside its successor for longer than its outageGrace`);
   }
 
   #connect(): Promise<Application> {

@@ -15,7 +15,7 @@ export interface Hold {
   readonly holder: Holder;
   readonly name: string;
   readonly hasGrace: boolean;
-  readonly lock: Pick<Grant, 'token' | 'assertHeld' | 'whenHeld'>;
+  readonly lock: Pick<Grant, 'token' | 'signal' | 'assertHeld' | 'whenHeld'>;
   /** The callback returns at this time. */
   untilMs: number;
 }
