@@ -18,6 +18,7 @@ export interface ClusterCronOptions
     | 'keep'
     | 'stopTimeout'
     | 'jobTimeout'
+    | 'expectedDuration'
     | 'progressTimeout'
     | 'ttl'
     | 'outageGrace'

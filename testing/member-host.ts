@@ -16,6 +16,7 @@ import { InProcessServer } from '../server/rpc/call/in-process.js';
 import { RequestLimiter } from '../server/rpc/call/request-limiter.js';
 import { type ClientServices, registerClientServices } from '../server/rpc/client-services.js';
 import { Stats } from '../server/stats/stats.js';
+import type { MemberStore } from '../server/storage/member-store.js';
 import { openMemberStore } from '../server/storage/open-member-store.js';
 import type { TestMember } from './api.js';
 import type { MemberProcess, PeerNetwork } from './peer-network.js';
@@ -44,6 +45,7 @@ export interface MemberDeps {
 export interface Serving {
   readonly process: SimProcess;
   readonly node: RaftNode;
+  readonly store: MemberStore;
   readonly server: InProcessServer;
   readonly services: ClientServices;
   readonly diagnosis: Diagnosis;
@@ -235,6 +237,6 @@ export class MemberHost implements TestMember {
     await node.start();
     if (process.isEnded) return;
     const published = kv.admin.publish(this.name, [`http://${this.address}`]);
-    this.serving = { process, node, server, services, diagnosis, published };
+    this.serving = { process, node, store, server, services, diagnosis, published };
   }
 }

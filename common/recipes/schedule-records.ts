@@ -37,6 +37,8 @@ export interface RunRecord {
   readonly by: string;
   /** When that instance joined the schedule, in epoch milliseconds. Clients before 0.10.0 omit it. */
   readonly joinedAt?: number;
+  /** The `expectedDuration` of that instance. */
+  readonly expectedMs?: number | undefined;
   readonly startedAt?: number;
   readonly endedAt?: number;
   readonly token?: number;
@@ -53,6 +55,7 @@ export interface SpecTiming {
 }
 
 const STATES: ReadonlySet<unknown> = new Set(['running', 'succeeded', 'failed', 'overlapped', 'missed']);
+const NUMBERS = ['pending', 'joinedAt', 'expectedMs', 'startedAt', 'endedAt', 'token'] as const;
 
 export function lastText({ slot, claim, next }: Last): string {
   return `${slotText(slot)} ${JSON.stringify({ claim, next: next === undefined ? undefined : slotText(next) })}`;
@@ -71,12 +74,10 @@ export function lastFrom(text: string): Last | undefined {
 
 export function runFrom(text: string): RunRecord | undefined {
   const fields = parseJsonObject(text);
-  const { state, attempt, pending, claim, by, joinedAt, startedAt, endedAt, token, error, wasInterrupted } = fields;
+  const { state, attempt, claim, by, error, wasInterrupted } = fields;
   if (!STATES.has(state) || !Number.isSafeInteger(attempt)) return undefined;
   // Any client with write permission can store a record, so fields of the wrong type are dropped.
-  const numbers = Object.entries({ pending, joinedAt, startedAt, endedAt, token }).filter(([, value]) =>
-    Number.isFinite(value),
-  );
+  const numbers = NUMBERS.filter((name) => Number.isFinite(fields[name])).map((name) => [name, fields[name]]);
   return {
     ...({ state, attempt } as Pick<RunRecord, 'state' | 'attempt'>),
     claim: typeof claim === 'string' ? claim : '',

@@ -5,6 +5,7 @@ import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import { BlockedLocks } from '../member/work/blocked-locks.js';
 import { ExpiredRuns } from '../member/work/expired-runs.js';
 import { FailingWork } from '../member/work/failing-work.js';
+import { LostRuns } from '../member/work/lost-runs.js';
 import type { PieceState } from '../member/work/piece.js';
 import { ReportedWork } from '../member/work/reported-work.js';
 import { WorkMonitor } from '../member/work/work-monitor.js';
@@ -14,7 +15,7 @@ import type { NodeParts, ProcessParts } from './parts.js';
 
 export function createWorkChecks(
   { page, clock }: ProcessParts,
-  { node, member, transport }: NodeParts,
+  { node, store, member, transport }: NodeParts,
   times: RevisionTimes,
   diagnosis: NodeDiagnosis,
 ): { readonly work: WorkMonitor; readonly outcomes: ReportedWork; readonly workSets: WorkSetWatch } {
@@ -22,14 +23,16 @@ export function createWorkChecks(
   const state = (): PieceState => ({ machine: node.machine, ageOf, heldMs: (holder) => page.grants.heldMs(holder) });
   const failing = new FailingWork(state);
   const expiries = new ExpiredRuns({ failing, clock, ageOf });
+  const lostRuns = new LostRuns({ node, store, clock });
   const blockedLocks = new BlockedLocks({ node, clock });
   page.grants.listener = {
     onWithdrawn: (waiter, command) => blockedLocks.withdrawn(waiter, command),
     onExpired: (holder, command) => expiries.holderExpired(holder, command),
   };
-  node.stateListeners.onApplied(['leaseExpire', 'leaseRevoke'], (command, applied) =>
-    expiries.applied(command, applied),
-  );
+  node.stateListeners.onApplied(['leaseExpire', 'leaseRevoke'], (command, applied) => {
+    expiries.applied(command, applied);
+    lostRuns.leaseEnded(applied.events);
+  });
   const outcomes = new ReportedWork({
     node,
     clock,
@@ -50,5 +53,5 @@ export function createWorkChecks(
     onFailing: (items) => diagnosis.itemsFailing(items),
   });
   const remembered = () => [...blockedLocks.problems(), ...outcomes.problems(), ...workSets.problems()];
-  return { work: new WorkMonitor({ node, recipes, times, clock, itemId, expiries, remembered }), outcomes, workSets };
+  return { work: new WorkMonitor({ node, recipes, times, clock, itemId, lostRuns, remembered }), outcomes, workSets };
 }

@@ -15,12 +15,6 @@ export const failWith = (message: string) => (): never => {
   throw new Error(message);
 };
 
-/** Returns a job whose first run succeeds, and whose later runs hang. */
-export function hangAfterSuccess(): () => unknown {
-  let runs = 0;
-  return () => (runs += 1) > 1 && hang();
-}
-
 /** Grants a lease that gets no keepalive, like that of a client that has died. */
 async function grantDyingLease({ admin }: Client): Promise<bigint> {
   return (await admin.rpc.write(LeaseDefinition, 'leaseGrant', { TTL: 10n })).response.ID;
@@ -54,7 +48,7 @@ export async function stageStuckWork(worker: Client, other: Client, clock: TestC
 export async function stageShift({ client, clock }: Awaited<ReturnType<typeof startTimedMember>>): Promise<void> {
   const [api, worker] = [await client('api-1', ''), await client('worker-1', '')];
   await worker.cron('invoices', everyTenSeconds, failWith('the mail server refused the connection'));
-  await worker.cron('sync', everyTenSeconds, hangAfterSuccess());
+  await worker.cron('sync', everyTenSeconds, hang);
   const mail = worker.queue('mail', { value });
   inBackground(mail.process(failWith('mailbox is full'), { attempts: 1 }));
   for (const job of times(70)) await mail.add(`receipt ${job}`);

@@ -6,7 +6,7 @@ import { createDeferred } from '../../common/deferred.js';
 import { runFrom } from '../../common/recipes/schedule-records.js';
 import { aborted, startCluster } from '../client/fixture.js';
 import { requirePeer } from '../harness/etcd.js';
-import { everyTenSeconds, hangAfterSuccess } from './incidents.js';
+import { everyTenSeconds } from './incidents.js';
 import { hang, startTimedMember } from './timed-member.js';
 
 const MINUTE = 60_000;
@@ -36,22 +36,50 @@ async function start() {
 }
 
 describe.runIf(requirePeer('quorate'))('run-hung', () => {
-  it('omits healthy runs that outlast more intervals than the history keeps, also the first', async () => {
-    const { client, codesEvery, sleep } = await start();
+  it('omits healthy runs after the first, which outlast more intervals than the history keeps', async () => {
+    const { client, clock, codesEvery, sleep } = await start();
     await (await client('app')).cron('sync', { ...everyTenSeconds, keep: 2 }, () => sleep(95_000));
+    await clock.advance(90_000);
     expect(new Set(await codesEvery(30_000, 10))).toEqual(new Set(['']));
   });
 
   it('lasts while the skipped runs pile up', async () => {
     const { client, codesEvery } = await start();
-    await (await client('app')).cron('sync', { ...everyTenSeconds, keep: 2 }, hangAfterSuccess());
+    let runs = 0;
+    await (await client('app')).cron('sync', { ...everyTenSeconds, keep: 2 }, () => (runs += 1) > 1 && hang());
     expect(new Set(await codesEvery(MINUTE, 3))).toEqual(new Set(['run-hung']));
   });
 
-  it('begins after 15 minutes for a first run', async () => {
+  it('begins after 20 s for a first run that blocks a later one', async () => {
     const { client, codesEvery } = await start();
-    await (await client('app')).cron('sync', everyMinute, hang);
-    expect(await codesEvery(9 * MINUTE, 2)).toEqual(['', 'run-hung']);
+    await (await client('app')).cron('sync', everyTenSeconds, hang);
+    expect(await codesEvery(17_000, 2)).toEqual(['', 'run-hung']);
+  });
+
+  it('begins after three times the expectedDuration for a first run', async () => {
+    const { client, codesEvery } = await start();
+    await (await client('app')).cron('sync', { ...everyTenSeconds, keep: 2, expectedDuration: MINUTE }, hang);
+    expect(await codesEvery(MINUTE, 4)).toEqual(['', '', '', 'run-hung']);
+  });
+
+  it('omits a run within its expectedDuration after short successes', async () => {
+    const { client, codesEvery, sleep } = await start();
+    let runs = 0;
+    const options = { ...everyTenSeconds, expectedDuration: 2 * MINUTE };
+    await (await client('app')).cron('sync', options, () => (runs += 1) === 2 && sleep(2 * MINUTE));
+    expect(new Set(await codesEvery(30_000, 6))).toEqual(new Set(['']));
+  });
+
+  it.each([0, Infinity, '60s'])('warns of an expectedDuration of %s, and ignores it', async (expectedDuration) => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const cluster = await startCluster();
+    const app = await cluster.connect('app', { logger, strictOptions: false });
+    await app.cron('sync', { ...everyTenSeconds, expectedDuration: expectedDuration as number }, () => undefined);
+    await cluster.advance(11_000);
+    const { entries } = await app.kv.list({ prefix: 'cron/sync/runs/' });
+    expect(entries.map((kv) => runFrom(kv.text())?.expectedMs)).toEqual([undefined]);
+    expect(warnings).toEqual([expect.stringContaining('the expectedDuration of a schedule must be above 0')]);
   });
 });
 
@@ -77,6 +105,21 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
     for (let step = 0; step < 200 && runs < 3; step += 1) await clock.advance(Math.min(ms / 4, MINUTE / 2));
     await clock.advance(20_000);
     expect([runs, await codes()]).toEqual([3, expected]);
+  });
+
+  it('omits a deploy that kills instances which joined after the first lost run was due', async () => {
+    const { clock, codes, freezable } = await start();
+    const running: (() => void)[] = [];
+    for (const name of 'abc') {
+      const { app, freeze } = await freezable(name);
+      await app.cron('sync', { ...everyMinute, expectedDuration: 5 * MINUTE }, () => (running.push(freeze), hang()));
+      await clock.advance(name === 'a' ? MINUTE + 5_000 : 5_000);
+    }
+    for (const place of [0, 1, 2]) {
+      running[place]?.();
+      await clock.advance(MINUTE);
+    }
+    expect([running.length, await codes()]).toEqual([3, []]);
   });
 
   it.each<[string, CronJob]>([
@@ -175,11 +218,18 @@ describe.runIf(requirePeer('quorate'))('the history', () => {
   });
 
   it('does not grow if each long run kills its instance', async () => {
-    const { client, clock, join } = await start();
-    for (let instances = 0; instances < 5; instances += 1) {
-      await join('app', (kill) => clock.setTimer(kill, 45_000), { ...everyTenSeconds, keep: 5 });
-      await clock.advance(70_000);
+    const cluster = await startCluster();
+    const reader = await cluster.connect('reader');
+    const sizes: number[] = [];
+    while (sizes.length < 5) {
+      const app = await cluster.connect(`app-${sizes.length}`);
+      const started = createDeferred<void>();
+      await app.cron('sync', { ...everyTenSeconds, keep: 5 }, () => (started.resolve(), hang()));
+      await cluster.advanceUntil(started.promise);
+      await cluster.advance(45_000);
+      sizes.push((await reader.schedules.history('sync')).length);
+      cluster.kill(app);
     }
-    expect((await (await client('reader')).schedules.history('sync')).length).toBeLessThanOrEqual(7);
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(7);
   });
 });

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import type { Client } from '../../client/index.js';
 import { aborted } from '../client/fixture.js';
 import { requirePeer } from '../harness/etcd.js';
-import { everyTenSeconds, failWith, hangAfterSuccess, stageDeadWorker, stageStuckWork } from './incidents.js';
+import { everyTenSeconds, failWith, stageDeadWorker, stageStuckWork } from './incidents.js';
 import { hang, inBackground, startTimedMember } from './timed-member.js';
 
 const value = z.string();
@@ -13,7 +13,7 @@ const fail = failWith('disk `full`');
 async function stageIncidents({ client, clock }: Awaited<ReturnType<typeof startTimedMember>>): Promise<void> {
   const [app, other] = [await client('app'), await client('other')];
   await app.cron('daily/report', everyTenSeconds, fail);
-  await app.cron('sync', { ...everyTenSeconds, keep: 2 }, hangAfterSuccess());
+  await app.cron('sync', { ...everyTenSeconds, keep: 2 }, hang);
   const mail = app.queue('mail', { value });
   inBackground(mail.process(fail, { attempts: 1 }));
   for (const job of ['a', 'b']) await mail.add(job);
@@ -217,7 +217,7 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
       await clock.advance(downMs);
     }
     expect(await findings()).toEqual([]);
-    await app.cron('sync', options, hangAfterSuccess());
+    await app.cron('sync', options, hang);
     await clock.advance(90_000);
     expect(await findings()).toMatchObject([{ code: 'run-hung' }]);
   });

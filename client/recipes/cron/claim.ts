@@ -13,6 +13,7 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
 import type { CronDeps } from './cron-deps.js';
 import { selectRanges } from './ownership.js';
+import type { LocalOptions } from './spec.js';
 
 export interface ClaimArgs {
   readonly deps: CronDeps;
@@ -29,9 +30,10 @@ export interface ClaimArgs {
   readonly next: number | undefined;
   /** When this instance joined the schedule, in epoch milliseconds. */
   readonly joinedAt: number;
+  readonly local: LocalOptions;
 }
 
-export type RunEnd = Omit<RunRecord, 'claim' | 'attempt' | 'by' | 'joinedAt'>;
+export type RunEnd = Omit<RunRecord, 'claim' | 'attempt' | 'by' | 'joinedAt' | 'expectedMs'>;
 
 const ID_WORDS = 4;
 /** Range deletes when a run ends. Returning runs can take 100 more of the transaction's 128 operations. */
@@ -171,8 +173,9 @@ export class Claim {
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {
-    const { deps, joinedAt } = this.#args;
-    return JSON.stringify({ claim: this.id, attempt, by: deps.instance, joinedAt, ...end } satisfies RunRecord);
+    const { deps, joinedAt, local } = this.#args;
+    const instance = { by: deps.instance, joinedAt, expectedMs: local.expectedMs };
+    return JSON.stringify({ claim: this.id, attempt, ...instance, ...end } satisfies RunRecord);
   }
 
   async #commit(

@@ -22,7 +22,7 @@ import type { Attempt } from './schedule-state.js';
 import { Claim, type ClaimArgs, type RunEnd } from './claim.js';
 import { acquireRunLock } from './run-lock.js';
 import { type CronJob, CronRun } from './run.js';
-import type { LocalOptions, Spec } from './spec.js';
+import type { Spec } from './spec.js';
 
 export interface RunArgs extends ClaimArgs {
   readonly name: string;
@@ -34,7 +34,6 @@ export interface RunArgs extends ClaimArgs {
   readonly job: CronJob;
   /** Represents these runs to `client.close`. */
   readonly task: Task;
-  readonly local: LocalOptions;
   /**
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */

@@ -260,6 +260,7 @@ export class Schedule implements AsyncDisposable {
       after: retries.length > 0 ? last : undefined,
       next: calendar.next(slot),
       joinedAt: this.#joinedAt,
+      local,
     };
     const { signal } = this.#closing;
     if (step.kind === 'miss') return new Claim(claim).miss(signal);
@@ -292,7 +293,6 @@ export class Schedule implements AsyncDisposable {
             isInTime,
             job,
             task,
-            local,
             signal,
             onDecided,
             onTimeout: (one, { option }) => {

@@ -65,6 +65,7 @@ const CLUSTER_CRON_OPTIONS = {
   keep: true,
   stopTimeout: true,
   jobTimeout: true,
+  expectedDuration: true,
   progressTimeout: true,
   ttl: true,
   outageGrace: true,

@@ -62,6 +62,11 @@ export interface CronOptions extends OutageOptions, ProgressOptions {
    */
   readonly jobTimeout?: number | undefined;
   /**
+   * How many milliseconds a healthy run can take. Monitoring treats it like a successful run in the history, and reports a
+   * run as hung only after three times the longest one. It ends no run, and applies only to this instance. Default: none.
+   */
+  readonly expectedDuration?: number | undefined;
+  /**
    * The TTL of a run's lease in milliseconds, which is how long a dead instance blocks the next run. A run outlasts an
    * outage of two thirds of it. It applies only to this instance. Default: 10,000.
    */
@@ -82,6 +87,7 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   replace: true,
   stopTimeout: true,
   jobTimeout: true,
+  expectedDuration: true,
   progressTimeout: true,
   ttl: true,
   outageGrace: true,
@@ -89,13 +95,14 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
 
 export type Spec = Required<Omit<CronOptions, 'replace' | LocalOptionName>>;
 
-/** The options that apply only to this instance, and are not stored. */
-type LocalOptionName = 'ttl' | 'stopTimeout' | 'jobTimeout' | 'progressTimeout' | 'outageGrace';
+/** The options that apply only to this instance, and are not stored in the spec. */
+type LocalOptionName = 'ttl' | 'stopTimeout' | 'jobTimeout' | 'expectedDuration' | 'progressTimeout' | 'outageGrace';
 
 export interface LocalOptions {
   readonly terms: LeaseTerms;
   readonly stopTimeout: number | undefined;
   readonly limits: TimeLimits;
+  readonly expectedMs: number | undefined;
 }
 
 export interface StoredSpec extends Spec, SpecTiming {
@@ -115,23 +122,30 @@ export interface StoredSpec extends Spec, SpecTiming {
 const START_WITHIN_MS_MIN = 10_000;
 export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
+const EXPECTED_MS_MAX = 365 * DAY_MS;
 const RETRIES_MAX = 100;
 const RULE_LENGTH_MAX = 1_000;
 
 export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions, LocalOptionName>): LocalOptions {
   // A wrong value is only a warning, because older releases ignore these options.
-  const duration = (name: 'ttl' | 'jobTimeout', fallback: number, max: number): number => {
-    const ms = options[name] ?? fallback;
-    if (typeof ms === 'number' && ms > 0 && ms <= max) return ms;
+  const duration = (name: 'ttl' | 'jobTimeout' | 'expectedDuration', max: number): number | undefined => {
+    const ms = options[name] ?? undefined;
+    if (ms === undefined || (typeof ms === 'number' && ms > 0 && ms <= max)) return ms;
     const detail = `the ${name} of a schedule must be above 0 and at most ${max} ms, not ${textOf(ms)}`;
     warnOrThrow(policy, `${name} of a schedule`, invalidArgument(detail));
-    return fallback;
+    return undefined;
   };
-  const ttl = duration('ttl', TTL_MS, TTL_MS_MAX);
-  const jobTimeout = duration('jobTimeout', Infinity, Infinity);
+  const ttl = duration('ttl', TTL_MS_MAX) ?? TTL_MS;
+  const jobTimeout = duration('jobTimeout', Infinity) ?? Infinity;
+  const expectedMs = duration('expectedDuration', EXPECTED_MS_MAX);
   const limits = { jobTimeout, progressTimeout: progressTimeoutOf(policy, options) };
   checkStopTimeout(options.stopTimeout);
-  return { terms: { ttl, outageGraceMs: outageGraceOf(options) }, stopTimeout: options.stopTimeout, limits };
+  return {
+    terms: { ttl, outageGraceMs: outageGraceOf(options) },
+    stopTimeout: options.stopTimeout,
+    limits,
+    expectedMs,
+  };
 }
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */

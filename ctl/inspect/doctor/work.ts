@@ -53,7 +53,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
       headline: `a run of ${short} seems to hang`,
       what: `a run of the schedule ${name} has been running for ${age}${client && ` on ${client}`}`,
       effect: count === 0 ? 'the run may never end' : 'later runs are skipped or wait until it ends',
-      advice: `check that process, and restart it if the job hangs; \`quoratectl cron history ${word}\` shows the runs`,
+      advice: `check that process, and restart it if the job hangs; \`quoratectl cron history ${word}\` shows the runs. If healthy runs take this long, set the schedule's expectedDuration`,
     }),
   },
   'dead-letters': {

@@ -2,7 +2,7 @@
  * Derives the runs that have ended with the expiry of their holder's lease, which no client can report. A client that
  * was only cut off by an outage revokes its lost lease when it returns, and its expiry then no longer counts.
  */
-import { layoutPattern, SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
+import { layoutPattern } from '#common/recipes/layouts.js';
 import { decodeFailure, decodeWorker, FAILURES, OWNERS, WORKERS } from '#common/recipes/sets.js';
 import { OUTCOME_NAME_BYTES_MAX } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -12,7 +12,6 @@ import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { Applied, Event } from '../../state/model/result.js';
 import { recipeOfLock } from '../../stats/lock-recipes.js';
 import type { FailingWork } from './failing-work.js';
-import { NamedRecords } from './named-records.js';
 import { objectOf, type Piece, SET_LAYOUTS } from './piece.js';
 import type { Run } from './run-history.js';
 import { itemKeysOf } from './work-set.js';
@@ -20,7 +19,7 @@ import { clientOf, recordOf, shortened } from './work-state.js';
 
 export interface ExpiredRunsDeps {
   readonly failing: Pick<FailingWork, 'add' | 'addLast' | 'excuse'>;
-  readonly clock: Pick<Clock, 'now' | 'wallTime'>;
+  readonly clock: Pick<Clock, 'now'>;
   readonly ageOf: (revision: number) => number;
 }
 
@@ -38,12 +37,10 @@ const SET_KEYS = {
   partition: layoutPattern({ ...SET_LAYOUTS.partition, keys: SET_KEY }),
   item: layoutPattern({ ...SET_LAYOUTS.item, keys: SET_KEY }),
 };
-const LIVE_RUN_KEY = layoutPattern({ ...SCHEDULE_LAYOUT, keys: 'live/[^/]+' });
 
 export class ExpiredRuns {
   readonly #deps: ExpiredRunsDeps;
   readonly #returned = new Set<bigint>();
-  readonly #cronRuns = new NamedRecords<number>();
 
   constructor(deps: ExpiredRunsDeps) {
     this.#deps = deps;
@@ -66,18 +63,10 @@ export class ExpiredRuns {
   }
 
   applied(command: Command, { events }: Applied): void {
-    if (command.kind === 'leaseExpire') {
+    if (command.kind === 'leaseExpire')
       for (const kind of ['partition', 'item'] as const) this.#ownersExpired(kind, events);
-      for (const { prevKv: kv } of events)
-        if (kv !== undefined && isLiveRunKey(kv.key)) this.#cronRuns.set(kv.key, this.#deps.clock.wallTime());
-    }
     if (command.kind !== 'leaseRevoke' || command.isLost !== true || command.wasBlocked === true) return;
     if (this.#returned.size < RETURNED_MAX) this.#returned.add(command.id);
-  }
-
-  /** Returns the Unix time at which the key `live/SLOT` of a schedule has expired, if this member has seen that. */
-  cronRunExpiredAt(key: ByteString): number | undefined {
-    return this.#cronRuns.get(key);
   }
 
   /** Call it periodically. */
@@ -113,8 +102,4 @@ export class ExpiredRuns {
       failing.addLast({ kind, name, item, itemKeys }, run);
     }
   }
-}
-
-function isLiveRunKey(key: ByteString): boolean {
-  return key.length <= OUTCOME_NAME_BYTES_MAX && key.includes(SCHEDULE_LAYOUT.directory) && LIVE_RUN_KEY.test(key);
 }

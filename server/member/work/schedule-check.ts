@@ -4,7 +4,7 @@ import { lastFrom, runFrom, type RunRecord, timingFrom } from '#common/recipes/s
 import type { ByteString } from '../../lib/bytes.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { RecipeObject } from '../recipe-index.js';
-import type { ExpiredRuns } from './expired-runs.js';
+import type { LostRuns } from './lost-runs.js';
 import { keysUnder, type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.js';
 
 /** A schedule keeps failing after this many failed runs in a row. */
@@ -13,8 +13,6 @@ const FAILURES_MIN = 3;
 const HUNG_FACTOR = 3;
 /** The time after which a run counts as hung even if it blocks no other run. */
 const HUNG_ALONE_MS = 3_600_000;
-/** The same time for a run that blocks another one, if the history has no success to compare it with. */
-const HUNG_FIRST_MS = 900_000;
 /** Runs that are lost over a longer time count as failures, because no single deploy explains them. */
 const DEPLOY_MS = 3_600_000;
 /** A run is overdue after this time, which outlasts the restart of an application. */
@@ -34,19 +32,18 @@ interface Schedule {
 interface FailedRun extends RunRecord {
   readonly slot: number;
   readonly revision: number;
-  /** The Unix time at which the lease of a lost run has expired. A stop revokes that lease instead. */
-  readonly expiredAt: number | undefined;
+  readonly liveKey: ByteString;
 }
 
-export type Expiries = Pick<ExpiredRuns, 'cronRunExpiredAt'>;
+export type Losses = Pick<LostRuns, 'lossesOf'>;
 
 /** `now` is the Unix time. */
-export function checkSchedule(
+export async function checkSchedule(
   state: WorkState,
   object: RecipeObject,
-  expiries: Expiries,
+  lostRuns: Losses,
   now: number,
-): readonly Problem[] {
+): Promise<readonly Problem[]> {
   const { keyIndex } = state.machine;
   const keys = new ScheduleKeys(object.prefix);
   const { overlap, spread } = timingFrom(recordOf(keyIndex.live(keys.spec)));
@@ -57,7 +54,9 @@ export function checkSchedule(
     mayOverlap: overlap === 'allow',
     lateMs: now - (lastFrom(recordOf(keyIndex.live(keys.last)))?.next ?? NaN) - spread,
   };
-  return [...failing(state, schedule, expiries), ...hung(state, schedule), ...overdue(state, schedule)];
+  // The state can change while `failing` waits.
+  const others = [...hung(state, schedule), ...overdue(state, schedule)];
+  return [...(await failing(state, schedule, lostRuns)), ...others];
 }
 
 function overdue(state: WorkState, { keys, lateMs }: Schedule): readonly Problem[] {
@@ -66,7 +65,7 @@ function overdue(state: WorkState, { keys, lateMs }: Schedule): readonly Problem
 }
 
 /** Skipped, unstarted and interrupted runs, and those in progress, neither count as failures nor end a series of them. */
-function failing(state: WorkState, { keys, runs }: Schedule, expiries: Expiries): readonly Problem[] {
+async function failing(state: WorkState, { keys, runs }: Schedule, lostRuns: Losses): Promise<readonly Problem[]> {
   const failed: FailedRun[] = [];
   for (const kv of runs.toReversed()) {
     const run = runFrom(recordOf(kv));
@@ -76,10 +75,11 @@ function failing(state: WorkState, { keys, runs }: Schedule, expiries: Expiries)
     const isLost = run.state === 'running' && !state.machine.keyIndex.live(liveKey);
     if (run.state !== 'failed' && !isLost) continue;
     const slot = slotOfKey(keys.runs, kv.key) ?? NaN;
-    failed.push({ ...run, slot, revision: kv.modRevision, expiredAt: expiries.cronRunExpiredAt(liveKey) });
+    failed.push({ ...run, slot, revision: kv.modRevision, liveKey });
   }
+  if (failed.length < FAILURES_MIN) return [];
   const lost = failed.filter((run) => run.state === 'running');
-  if (failed.length - lost.length + crashesAmong(lost) < FAILURES_MIN) return [];
+  if (failed.length - lost.length + (await crashesAmong(lost, lostRuns)) < FAILURES_MIN) return [];
   const { by, error } = failed[0] ?? {};
   const ageMs = state.ageOf(failed.at(-1)?.revision ?? Infinity);
   return [{ code: 'schedule-failing', count: failed.length, ageMs, client: shortened(by), error: shortened(error) }];
@@ -87,14 +87,19 @@ function failing(state: WorkState, { keys, runs }: Schedule, expiries: Expiries)
 
 /**
  * Counts the instances that the job may have killed, from the lost runs, newest first. A deploy or an outage hits only the
- * instances that already ran at the first expiry. A job that kills its process also kills the replacements.
+ * instances that already ran at the first loss. A job that kills its process also kills the replacements.
  */
-function crashesAmong(lost: readonly FailedRun[]): number {
+async function crashesAmong(lost: readonly FailedRun[], lostRuns: Losses): Promise<number> {
   const spanMs = (lost[0]?.slot ?? 0) - (lost.at(-1)?.slot ?? 0);
   if (spanMs >= DEPLOY_MS) return instancesOf(lost);
-  const expired = lost.filter(({ expiredAt }) => expiredAt !== undefined);
-  const firstAt = expired.reduce((first, { expiredAt = Infinity }) => Math.min(first, expiredAt), Infinity);
-  return expired.some(({ joinedAt = Infinity }) => joinedAt > firstAt) ? instancesOf(expired) : 0;
+  const losses = await lostRuns.lossesOf(lost.map(({ liveKey }) => liveKey));
+  const crashed = lost.filter(({ liveKey }) => losses.get(liveKey)?.wasStopped !== true);
+  // A restarted member assumes the earliest time of a loss, so that its finding has no gap.
+  const firstAt = crashed.reduce(
+    (first, { liveKey, slot }) => Math.min(first, losses.get(liveKey)?.at ?? slot),
+    Infinity,
+  );
+  return crashed.some(({ joinedAt = Infinity }) => joinedAt > firstAt) ? instancesOf(crashed) : 0;
 }
 
 /** Each run of a client before 0.10.0 counts as an instance of its own. */
@@ -102,14 +107,15 @@ function instancesOf(runs: readonly FailedRun[]): number {
   return new Set(runs.map(({ slot, by, joinedAt = slot }) => `${joinedAt} ${by}`)).size;
 }
 
-/** Runs have no time limit, so a run is compared with the schedule's rule and with the earlier runs. */
+/** Runs have no time limit, so a run is compared with the schedule's rule, its `expectedDuration` and the earlier runs. */
 function hung(state: WorkState, { keys, lock, runs, mayOverlap, lateMs }: Schedule): readonly Problem[] {
   const [live] = keysUnder(state, keys.live, 1);
   if (live === undefined || live.lease === 0n || state.ageOf(live.modRevision) < STUCK_MS) return [];
   const slot = live.key.slice(keys.live.length);
   const ownKey = keys.runs + slot;
+  const own = runFrom(recordOf(state.machine.keyIndex.live(ownKey)));
   let startRevision = live.modRevision;
-  let longestMs: number | undefined;
+  let longestMs = own?.expectedMs;
   for (const kv of runs) {
     const { state: outcome, startedAt, endedAt } = runFrom(recordOf(kv)) ?? {};
     if (startedAt === undefined || endedAt === undefined) continue;
@@ -122,12 +128,8 @@ function hung(state: WorkState, { keys, lock, runs, mayOverlap, lateMs }: Schedu
   // A run that comes due during a catch-up has no record yet.
   const count = Math.max(claimed, lateMs >= OVERDUE_MS ? 1 : 0);
   const isBlocking = count > 0 && !mayOverlap;
-  const own = runFrom(recordOf(state.machine.keyIndex.live(ownKey)));
   if (!isBlocking && longestMs === undefined) return [];
-  // Under clients before 0.10.0, skipped runs push the successes out of the history, so their absence proves no first run.
-  const isFirst = longestMs === undefined && own?.joinedAt !== undefined;
-  const blockingMs = isFirst ? HUNG_FIRST_MS : STUCK_MS;
-  if (ageMs < Math.max(isBlocking ? blockingMs : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];
+  if (ageMs < Math.max(isBlocking ? STUCK_MS : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];
   // Skipped runs can push the run's own record out of the history. The metadata of its lock is `CLIENT SLOT`.
   const holder = state.machine.grants.queue(lock)?.granted[0]?.metadata;
   const client =

@@ -22,7 +22,7 @@ import { AbandonedSets } from './abandoned-sets.js';
 import { FeedCheck } from './feed-check.js';
 import { checkPartitions } from './partitions-check.js';
 import { checkQueue } from './queue-check.js';
-import { checkSchedule, type Expiries } from './schedule-check.js';
+import { checkSchedule, type Losses } from './schedule-check.js';
 import { type ItemId, SEARCHED_KEYS_MAX, UnownedItems } from './unowned-items.js';
 import { countUnder, type Problem, type StuckWork, type WorkState, writersMayRead } from './work-state.js';
 
@@ -36,7 +36,7 @@ export interface WorkMonitorDeps {
   readonly times: Pick<RevisionTimes, 'ageOf'>;
   readonly clock: Clock;
   readonly itemId: ItemId;
-  readonly expiries: Expiries;
+  readonly lostRuns: Losses;
   /** The problems that leave no trace in the state, and that the member has remembered. Default: none. */
   readonly remembered?: () => readonly StuckWork[];
 }
@@ -91,7 +91,7 @@ export class WorkMonitor {
 
   async #check(query: WorkQuery): Promise<WorkReport> {
     const { caller = MEMBER, feed, workSet, electionsOnly, deadline = Infinity } = query;
-    const { node, recipes, times, clock, expiries, remembered = () => [] } = this.#deps;
+    const { node, recipes, times, clock, lostRuns, remembered = () => [] } = this.#deps;
     const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
@@ -108,7 +108,7 @@ export class WorkMonitor {
     if (feed === undefined) await recipes.ready();
     const search = { keysLeft: SEARCHED_KEYS_MAX.total, isComplete: true, pause: pauses(clock, deadline), mayReveal };
     const checks: Readonly<Record<string, Check>> = {
-      [SCHEDULE_LAYOUT.directory]: (state, object) => checkSchedule(state, object, expiries, clock.wallTime()),
+      [SCHEDULE_LAYOUT.directory]: (state, object) => checkSchedule(state, object, lostRuns, clock.wallTime()),
       [FEED_LAYOUT.directory]: (state, object) => this.#feeds.check(state, object),
       [PARTITIONS_LAYOUT.directory]: checkPartitions,
       [WORK_SET_LAYOUT.directory]: (state, object) => this.#unowned.check(state, object, search, clock.now()),

@@ -15,7 +15,7 @@ async function monitorOf(keys: Readonly<Record<string, string>>, isServing = tru
   const recipes = new RecipeIndex(node, systemClock);
   await recipes.ready();
   return new WorkMonitor({
-    expiries: { cronRunExpiredAt: () => undefined },
+    lostRuns: { lossesOf: async () => new Map() },
     node,
     recipes,
     times: { ageOf: (at) => (at === Infinity ? 0 : 60_000) },

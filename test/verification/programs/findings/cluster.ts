@@ -104,7 +104,7 @@ function onServing(host: MemberHost, listener: (serving: Serving) => void): void
 
 function attach(
   product: CheckedProduct,
-  { node, process: clock, server, diagnosis }: Serving,
+  { node, store, process: clock, server, diagnosis }: Serving,
   saved: ConstructorParameters<typeof RevisionTimes>[0]['saved'],
   delegate: (peer: bigint, request: ReportRequest) => Promise<void>,
 ): Pick<CheckedMember, 'outcomes' | 'stuck'> {
@@ -119,7 +119,7 @@ function attach(
   const member = { recipes: new product.RecipeIndex(node, clock) };
   const { work, outcomes, workSets } = product.createWorkChecks(
     { page: { grants }, clock } as unknown as ProcessParts,
-    { node, member, transport: { reports: { delegate } } } as unknown as NodeParts,
+    { node, store, member, transport: { reports: { delegate } } } as unknown as NodeParts,
     times,
     diagnosis as NodeDiagnosis,
   );
