@@ -180,6 +180,21 @@ describe.runIf(requirePeer('quorate')).each(['classic-level', ...(needsRocksdb()
       await stop();
     });
 
+    it.runIf(process.getuid?.() === 0)(
+      'changes no file that it reaches only through a capability',
+      async ({ expect }) => {
+        const directory = copyOfTemplate();
+        // Only the engine's directory belongs to root.
+        for (const parent of [root, join(directory, '..')]) fs.chmodSync(parent, 0o755);
+        for (const name of ['', 'identity.json']) fs.chownSync(join(directory, name), 65534, 0);
+        fs.chmodSync(join(directory, engine), 0o700);
+        const before = contentOf(join(directory, engine));
+        const launcher = ['setpriv', '--reuid=65534', '--inh-caps=+dac_override', '--ambient-caps=+dac_override'];
+        await expect(start(directory, launcher)).rejects.toThrow(/permission denied.*CURRENT/);
+        expect(contentOf(join(directory, engine))).toEqual(before);
+      },
+    );
+
     it.concurrent('changes no file of a volume that is mounted late', async ({ expect }) => {
       const [directory, volume] = [newDirectory(), copyOfTemplate()];
       const { member, client, stop } = await start(directory);

@@ -4,7 +4,7 @@
  * checks prove.
  */
 import { existsSync } from 'node:fs';
-import { stat, truncate } from 'node:fs/promises';
+import { access, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists } from '../../files.js';
 import { type Damage, EngineError, type EngineIterator, type EngineOp, type KeyRange, type Pause } from '../engine.js';
@@ -235,6 +235,8 @@ export class EngineFiles {
       if (logs.size + tables.size === 0 && synced === undefined) return undefined;
       throw corruptionError(`${join(path, 'CURRENT')} is missing`);
     }
+    // The engines create a new store if this call fails. Unlike a read, it ignores the capabilities of a user other than root.
+    await access(join(path, 'CURRENT'));
     if (logs.size === 0 && (manifest.tables.size > 0 || synced !== undefined)) {
       throw corruptionError(`the log files (*.log) are missing from ${path}`);
     }
