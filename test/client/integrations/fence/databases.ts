@@ -224,11 +224,16 @@ const isRoot = process.getuid?.() === 0;
 /** MariaDB runs as root only with this flag. PostgreSQL never runs as root. */
 const asRoot = isRoot ? ['--user=root'] : [];
 
+/**
+ * Closes the inherited file descriptors above 2, and then runs its arguments. PostgreSQL refuses to start with about
+ * 1,000 of them. With conda-forge's Node.js, every closed gRPC channel leaves one until it is garbage collected.
+ */
+const closeInherited = 'for fd in $(ls /dev/fd); do ((fd > 2)) && exec {fd}>&-; done; exec "$@"';
+
 function asPostgres(command: string, args: readonly string[]): Command & { readonly args: string[] } {
-  if (!isRoot) return { command, args: [...args] };
-  // The wrapper execs the program, so that signals reach the database itself.
-  const become = ['--reuid=postgres', '--regid=postgres', '--clear-groups', '--inh-caps=-all'];
-  return { command: 'setpriv', args: [...become, command, ...args] };
+  // Both wrappers exec the program, so that signals reach the database itself.
+  const become = isRoot ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups', '--inh-caps=-all'] : [];
+  return { command: 'bash', args: ['-c', closeInherited, 'bash', ...become, command, ...args] };
 }
 
 async function idsOf(user: string): Promise<[uid: number, gid: number]> {
