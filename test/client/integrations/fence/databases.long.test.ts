@@ -1,19 +1,30 @@
-import { Resolver } from 'node:dns';
-import pg from 'pg';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { requireDatabase, startDatabase } from './databases.js';
+import { requireDatabase } from './databases.js';
 
-test.skipIf(!requireDatabase('postgres'))('PostgreSQL starts beside 1,200 DNS resolvers of earlier tests', async () => {
-  // With conda-forge's Node.js, each resolver holds a file descriptor that child processes inherit.
-  const resolvers = Array.from({ length: 1_200 }, () => new Resolver());
+const run = promisify(execFile);
+
+/** Node.js sets close-on-exec on the descriptors that directly follow its standard streams, so these start at 100. */
+const openDescriptors = 'for fd in {100..1299}; do eval "exec $fd</dev/null"; done; exec "$@"';
+const program = `
+  import pg from 'pg';
+  import { startDatabase } from ${JSON.stringify(new URL('databases.ts', import.meta.url))};
   const database = await startDatabase('postgres');
   const client = new pg.Client({ host: '127.0.0.1', port: database.port, user: 'postgres' });
   try {
     await client.connect();
-    expect((await client.query('SELECT 1 AS one')).rows).toEqual([{ one: 1 }]);
+    console.log(JSON.stringify((await client.query('SELECT 1 AS one')).rows));
   } finally {
     await client.end();
     await database.stop();
-    for (const resolver of resolvers) resolver.cancel();
-  }
-});
+  }`;
+
+test.skipIf(!requireDatabase('postgres'))(
+  'PostgreSQL starts from a process with 1,200 inheritable descriptors',
+  async () => {
+    const node = [process.execPath, '--import', 'tsx', '--input-type=module', '--eval', program];
+    const { stdout } = await run('bash', ['-c', openDescriptors, 'bash', ...node]);
+    expect(JSON.parse(stdout)).toEqual([{ one: 1 }]);
+  },
+);
