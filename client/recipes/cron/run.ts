@@ -1,5 +1,5 @@
-import { defineWhenHeld, whenHeld } from '../../api/when-held.js';
-import type { Caller } from '../../calls/caller.js';
+import { whenHeld } from '../../api/when-held.js';
+import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { Grant, GrantState } from '../locks/grant.js';
 import { defineHolder, holderOf } from '../../core/holder.js';
 import { printAsJson } from '../../lib/printing.js';
@@ -48,10 +48,9 @@ export class CronRun {
   assertHeld(): void {
     this.#grant.assertHeld();
   }
-  /** @deprecated Use the function `whenHeld(run, options)`, which is typed. */
-  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
-  static {
-    defineWhenHeld(this.prototype, (run, options) => whenHeld(run.#grant, options));
+  /** @internal Implements the function `whenHeld`. */
+  whenHeld(options: CallOptions): Promise<void> {
+    return whenHeld(this.#grant, options);
   }
   toJSON(): object {
     const { scheduledAt, attempt, token, state, remainingMs } = this;

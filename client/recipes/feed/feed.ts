@@ -54,7 +54,7 @@ export interface FeedConsumeOptions extends WorkerOptions {
 }
 
 /** The lock of a feed's active consumer. Its `signal` aborts if the lock is lost. */
-export type FeedLock = Pick<Grant, 'token' | 'signal' | 'assertHeld'> & Partial<Pick<Grant, 'whenHeld'>>;
+export type FeedLock = Pick<Grant, 'token' | 'signal' | 'assertHeld'>;
 
 /** A feed's name in a sink, and its consumer's lock. The fencing helpers take it as their claim. */
 export interface FeedClaim {

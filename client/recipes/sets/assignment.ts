@@ -1,5 +1,5 @@
 import type { Lease } from '../../api/lease.js';
-import { defineWhenHeld } from '../../api/when-held.js';
+import type { CallOptions } from '../../calls/caller.js';
 import { defineHolder } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -70,12 +70,9 @@ export class Assignment {
     }
   }
 
-  /** @deprecated Use the function `whenHeld(owner, options)`, which is typed. */
-  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
-  static {
-    defineWhenHeld(this.prototype, (owner, options) =>
-      whenConfirmed(owner.#lease, owner, options, owner.#ended.signal),
-    );
+  /** @internal Implements the function `whenHeld`. */
+  whenHeld(options: CallOptions): Promise<void> {
+    return whenConfirmed(this.#lease, this, options, this.#ended.signal);
   }
 
   /** @internal */
