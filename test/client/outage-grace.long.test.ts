@@ -3,30 +3,23 @@ import { resolve } from 'node:path';
 import { describe, it, vi } from 'vitest';
 import type * as Sdk from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
 import { withCluster } from '../harness/cluster.js';
-import { quorateMain, requirePeer } from '../harness/etcd.js';
+import { requirePeer } from '../harness/etcd.js';
 
-describe.runIf(requirePeer('etcd 3.4', 'quorate') && needsHistory()).concurrent('a lease with outageGrace', () => {
+describe.runIf(requirePeer('etcd 3.4', 'quorate')).concurrent('a lease with outageGrace', () => {
   it.for([
-    { program: 'quorate', leaseRenewer: 'worker', older: 0, warnings: 0 },
-    { program: 'quorate', leaseRenewer: 'loop', older: 1, warnings: 1 },
-    { program: 'etcd 3.4', leaseRenewer: 'loop', older: 0, warnings: 1 },
+    { program: 'quorate', leaseRenewer: 'worker', warnings: 0 },
+    { program: 'quorate', leaseRenewer: 'loop', warnings: 0 },
+    { program: 'etcd 3.4', leaseRenewer: 'loop', warnings: 1 },
   ] as const)(
-    'outlasts a restart of $program with $older older members and the renewer $leaseRenewer',
+    'outlasts a restart of $program with the renewer $leaseRenewer',
     { timeout: 600_000 },
-    async ({ program, leaseRenewer, older, warnings }, { expect }) => {
+    async ({ program, leaseRenewer, warnings }, { expect }) => {
       // Only the build has the script of the renewer thread.
       const { connect }: typeof Sdk = await import(resolve(import.meta.dirname, '../../client/dist/index.js'));
-      const main = older > 0 ? await buildRelease('1e92becd') : quorateMain;
-      await withCluster({ program, main }, async (cluster) => {
+      await withCluster({ program }, async (cluster) => {
         const stop = () => Promise.all(cluster.members.map((member) => (member.kill(), member.exited())));
-        const start = () =>
-          Promise.all(cluster.members.map((member, at) => member.start(at < older ? main : quorateMain)));
-        if (older > 0)
-          await stop()
-            .then(start)
-            .then(() => cluster.untilSettled());
+        const start = () => Promise.all(cluster.members.map((member) => member.start()));
         const warn = vi.fn<(text: string) => void>();
         const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
         const client = await connect(endpoints, { leaseRenewer, timeout: 30_000, logger: { ...silentLogger, warn } });

@@ -13,10 +13,9 @@ import { silentLogger } from '../../client/lib/logger.js';
 import { Authority } from '../harness/certificates.js';
 import { createConfig, startServer } from '../../server/index.js';
 import { type Cluster, withCluster } from '../harness/cluster.js';
-import { quorateMain, requirePeer } from '../harness/etcd.js';
+import { requirePeer } from '../harness/etcd.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
 import { isNightly, runs } from '../harness/seed.js';
-import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
 
 const TTL_MS = 3_600_000;
 /** Only the built client can start the renewer thread. */
@@ -205,37 +204,6 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect a
         expect(lock.signal.aborted).toBe(false);
       }),
   );
-
-  it.runIf(needsHistory())('has only outageGrace under a leader of 0.9.0, and both under a newer one', async () =>
-    withCluster({ program: 'quorate', main: await buildRelease('285f7154') }, async (cluster) => {
-      const endpoints = endpointsOf(cluster);
-      const [upgraded = expect.unreachable()] = cluster.members;
-      do {
-        await upgraded.stop();
-        await cluster.untilLeadership();
-        await upgraded.start(quorateMain);
-      } while ((await cluster.untilSettled()).leader === upgraded);
-      const warnings: string[] = [];
-      const standby = await connected(endpoints, {
-        logger: { ...silentLogger, warn: (text) => void warnings.push(text) },
-      });
-      const lease = await standby.lease.grant({ ttl: TTL_MS, releaseOnDisconnect: true, outageGrace: OUTAGE_GRACE_MS });
-      await expect.poll(() => warnings.join()).toContain('only outageGrace applies');
-      const unbound = await startHolder(endpoints, 'a', {}, 500, OUTAGE_GRACE_MS);
-      unbound.kill('SIGKILL');
-      await delay(3_000);
-      expect([lease.state, await standby.mutex('a').tryAcquire()]).toEqual(['held', null]);
-
-      const members = await standby.admin.members.list();
-      await standby.admin.members.moveLeader(members.find(({ name }) => name === upgraded.name)?.id ?? '');
-      await cluster.untilSettled();
-      const oldEndpoints = endpoints.slice(1);
-      const bound = await startHolder(oldEndpoints, 'b', {}, 500, OUTAGE_GRACE_MS);
-      await delay(PAIRING_MS);
-      bound.kill('SIGKILL');
-      await standby.mutex('b').acquire({ timeout: 60_000 });
-    }),
-  );
 });
 
 describe('the client warns that releaseOnDisconnect has no effect', () => {
@@ -252,19 +220,5 @@ describe('the client warns that releaseOnDisconnect has no effect', () => {
 
   it.runIf(requirePeer('etcd 3.4'))('if the server is etcd', () =>
     withCluster({ program: 'etcd 3.4', size: 1 }, (cluster) => expectWarning(endpointsOf(cluster)[0])),
-  );
-
-  it.runIf(requirePeer('quorate') && needsHistory())(
-    'if the connected member or the leader runs an older release',
-    async () =>
-      withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
-        const [upgraded] = cluster.members;
-        do {
-          await upgraded?.stop();
-          await cluster.untilLeadership();
-          await upgraded?.start(quorateMain);
-        } while ((await cluster.untilSettled()).leader === upgraded);
-        for (const endpoint of endpointsOf(cluster)) await expectWarning(endpoint);
-      }),
   );
 });

@@ -4,8 +4,6 @@ import { z } from 'zod';
 import { connect, put, type WorkItem, workSet } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.js';
-import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
-import { withCluster } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { runCtl } from './fake-host.js';
 
@@ -75,18 +73,6 @@ describe.each(['quorate', 'etcd'] as const)('quoratectl work-sets on %s', (progr
       .toMatchObject([{ items: 12_000, unowned: 0 }]);
     const { items, workers, gap } = await json('work-sets', 'show', 'large/work-sets/hub');
     expect([items.length, workers[0].items, gap]).toEqual([12_000, 12_000, undefined]);
-  });
-});
-
-it.runIf(needsHistory())('quoratectl work-sets finds a set on members of 0.9.0, whose index lacks it', async () => {
-  await withCluster({ program: 'quorate', main: await buildRelease('285f7154') }, async ({ members }) => {
-    const endpoints = members.map(({ spec }) => spec.endpoint);
-    const { client, json, add } = await startSet(endpoints, 'shop/', () => undefined);
-    await add(2);
-    const name = 'shop/work-sets/hub';
-    await expect.poll(() => json('work-sets', 'list'), PATIENT).toMatchObject([{ name, items: 2, unowned: 0 }]);
-    expect(await json('work-sets', 'show', name, 'k1')).toMatchObject({ state: 'running', owner: 'alpha' });
-    await client.close();
   });
 });
 

@@ -32,6 +32,7 @@ export const RELEASES = [
   '7f2a11ac',
   '285f7154',
 ] as const;
+export const PREVIOUS_RELEASE = '1df4142c';
 export type Release = (typeof RELEASES)[number];
 
 /** Returns whether this clone has the commits of all releases, for `describe.runIf`. */
@@ -49,7 +50,7 @@ export async function releaseSources(commit: Release): Promise<string> {
 }
 
 /** Builds the release if it is not cached, and returns the path of its `main.js`. */
-export async function buildRelease(commit: Release): Promise<string> {
+export async function buildRelease(commit: Release | typeof PREVIOUS_RELEASE): Promise<string> {
   // Native modules are specific to one Node.js ABI version.
   const place = join(cache, `${commit}-node${process.versions.modules}`);
   await cacheFolder(place, async (folder) => {
@@ -115,7 +116,7 @@ export async function releasedBundle(commit: Release, file: string): Promise<str
   return join(place, 'bundle.js');
 }
 
-async function checkOut(commit: Release, folder: string): Promise<void> {
+async function checkOut(commit: string, folder: string): Promise<void> {
   const archive = spawn('git', ['archive', commit], { cwd: repository, stdio: ['ignore', 'pipe', 'inherit'] });
   const tar = spawn('tar', ['-x', '-C', folder], { stdio: [archive.stdout, 'inherit', 'inherit'] });
   const [[archived], [unpacked]] = await Promise.all([once(archive, 'exit'), once(tar, 'exit')]);

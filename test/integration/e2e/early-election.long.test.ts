@@ -5,7 +5,7 @@ import { type Cluster, withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer } from '../../harness/etcd.js';
 import { FaultProxy } from '../../harness/fault-proxy.js';
 import { EtcdctlProcess } from '../../compatibility/conformance/etcdctl-process.js';
-import { buildRelease, needsHistory } from '../../compatibility/released/old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from '../../compatibility/released/old-release.js';
 
 const SLOW_ELECTION = '--election-timeout=50000';
 /** A competing candidate can depose the first leader at once. The next election then takes up to two timeouts. */
@@ -86,21 +86,24 @@ describe.runIf(requirePeer('quorate'))('an early election (without waiting for t
     },
   );
 
-  it.runIf(needsHistory())('replaces a killed leader of an older release, which rejoins as a follower', async () => {
-    const main = await buildRelease('66fa5c96');
-    await withCluster({ ...SLOW_CLUSTER, main }, async (cluster) => {
-      const { leader, followers } = await cluster.untilSettled();
-      for (const member of followers) {
-        await member.stop();
-        await member.start(quorateMain);
-        await cluster.untilSettled();
-      }
-      const client = await clientOf(cluster);
-      leader.kill();
-      await client.kv.put('key', 'value', BEFORE_ELECTION);
-      await leader.exited();
-      await leader.start();
-      expect((await cluster.untilSettled()).followers).toContain(leader);
-    });
-  });
+  it.runIf(needsHistory())(
+    'replaces a killed leader of the previous release, which rejoins as a follower',
+    async () => {
+      const main = await buildRelease(PREVIOUS_RELEASE);
+      await withCluster({ ...SLOW_CLUSTER, main }, async (cluster) => {
+        const { leader, followers } = await cluster.untilSettled();
+        for (const member of followers) {
+          await member.stop();
+          await member.start(quorateMain);
+          await cluster.untilSettled();
+        }
+        const client = await clientOf(cluster);
+        leader.kill();
+        await client.kv.put('key', 'value', BEFORE_ELECTION);
+        await leader.exited();
+        await leader.start();
+        expect((await cluster.untilSettled()).followers).toContain(leader);
+      });
+    },
+  );
 });
