@@ -1,6 +1,7 @@
 /** The composition root: creates the parts of a client and wires them together. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
+import { parseEndpoints } from '#common/endpoints.js';
 import { Admin, type AdminClient } from './admin/admin.js';
 import type { AdminRpcDeps } from './admin/rpc.js';
 import { retryLoop } from './calls/retry-loop.js';
@@ -47,7 +48,6 @@ import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/wait
 import { describeWrongPort } from './calls/wrong-port.js';
 import { isRecord, wrongType } from './core/argument-types.js';
 import { warnIfSeconds } from './core/durations.js';
-import { parseEndpoints } from './core/endpoints.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
 import type { Revision } from './core/ids.js';
 import { LoadControl } from './core/load-control.js';
@@ -307,7 +307,7 @@ function createDeps(
   checkTypes({ ...options, logger: given });
   const logger = guardedLogger(given);
   const random = clientRandom(options.random, { below: randomInt });
-  const { addresses, isSecure } = parseEndpoints(endpoints);
+  const { addresses, isSecure } = parseEndpoints(endpoints, invalidArgument);
   const tls = tlsOf(options.tls ?? isSecure);
   const policy: OptionPolicy = { logger, strictOptions };
   checkOptions(policy, 'connect', options, CONNECT_OPTIONS);

@@ -1,6 +1,6 @@
 import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
 import { formatId } from '#common/format.js';
-import { addressOf } from '../core/endpoints.js';
+import { addressOf } from '#common/endpoints.js';
 import { checkBoolean, invalid } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc, checkAdminOptions } from './rpc.js';

@@ -1,11 +1,11 @@
 /** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
+import { parseGivenAddress } from '#common/endpoints.js';
 import { callError, failoverCodes } from '../calls/call-faults.js';
 import type { CallerOptions, CallOptions } from '../calls/caller.js';
 import type { ConnectionManager } from '../calls/failover/connection-manager.js';
 import { StreamReader } from '../calls/stream/stream-reader.js';
 import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { checkObject } from '../core/argument-types.js';
-import { parseGivenAddress } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
 import { describeTimeout } from '../calls/timeout-errors.js';
@@ -149,7 +149,7 @@ export class AdminRpc {
     if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw invalid('signal must be an AbortSignal', signal);
     }
-    const endpoint = typeof given === 'string' ? parseGivenAddress(given) : undefined;
+    const endpoint = typeof given === 'string' ? parseGivenAddress(given, invalidArgument) : undefined;
     if (given !== undefined && endpoint === undefined) throw invalid('endpoint must be one host:port or URL', given);
     return { signal, endpoint, deadlineAt: deadlineAfter(this.#deps.clock.now(), timeout) };
   }

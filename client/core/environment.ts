@@ -13,7 +13,7 @@ import {
   type TlsChoice,
   VARIABLES,
 } from '#common/connection-settings.js';
-import { parseEndpoints } from './endpoints.js';
+import { parseEndpoints } from '#common/endpoints.js';
 import { invalidArgument } from './quorate-error.js';
 
 interface FileLogin {
@@ -35,7 +35,7 @@ export function environmentSettings(environment: Environment): EnvironmentSettin
     throw invalidArgument("no endpoint given: pass 'host:port' to connect, or set QUORATE_ENDPOINTS");
   if (settings.endpoints === undefined && settings.discoverySrv !== undefined) throw invalidArgument(NO_DISCOVERY);
   const { endpoints = DEFAULT_ENDPOINT, user = '' } = settings;
-  const tls = chooseTls(settings, parseEndpoints(endpoints).isSecure);
+  const tls = chooseTls(settings, parseEndpoints(endpoints, invalidArgument).isSecure);
   // A template such as `$NAME:$PASSWORD` leaves a colon when both variables are unset.
   if (splitLogin(user)[0] === '') return { endpoints, ...(tls && { tls }) };
   const auth = loginOf(settings, prefix);

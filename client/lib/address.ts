@@ -1,5 +1,4 @@
-/** A parsed address is `host:port` or `unix://path`. */
-export const UNIX_PREFIX = 'unix://';
+import { UNIX_PREFIX } from '#common/endpoints.js';
 
 /** Returns the socket file of a parsed address, or undefined for `host:port`. */
 export function socketPathOf(address: string): string | undefined {

@@ -1,5 +1,5 @@
+import { addressOf } from '#common/endpoints.js';
 import { optionalPauseMs } from '../../core/backoff.js';
-import { addressOf } from '../../core/endpoints.js';
 import type { Timer } from '../../lib/clock.js';
 import type { Leadership } from '../../wire/server-frames.js';
 import type { CallerOptions } from '../caller.js';

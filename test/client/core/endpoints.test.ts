@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { addressOf, parseEndpoints } from '../../../client/core/endpoints.js';
+import { addressOf, parseEndpoints } from '../../../common/endpoints.js';
+import { invalidArgument } from '../../../client/core/quorate-error.js';
 
 describe('endpoint parsing', () => {
   it.each([
@@ -16,11 +17,11 @@ describe('endpoint parsing', () => {
     ['unixs://localhost:2379,unix:a/b', ['unix://localhost:2379', 'unix://a/b'], true],
     ['unix:2379', ['unix:2379'], undefined],
   ])('extracts the normalized addresses and the TLS mode from %s', (text, addresses, isSecure) => {
-    expect(parseEndpoints(text)).toEqual({ addresses, isSecure });
+    expect(parseEndpoints(text, invalidArgument)).toEqual({ addresses, isSecure });
   });
 
   it('accepts an array', () => {
-    expect(parseEndpoints(['a:1', 'b:2']).addresses).toEqual(['a:1', 'b:2']);
+    expect(parseEndpoints(['a:1', 'b:2'], invalidArgument).addresses).toEqual(['a:1', 'b:2']);
   });
 
   it.each([
@@ -38,7 +39,7 @@ describe('endpoint parsing', () => {
     'a b:1',
     'http://a,https://b',
   ])('rejects the malformed endpoint list %j', (text) => {
-    expect(() => parseEndpoints(text)).toThrow('INVALID_ARGUMENT');
+    expect(() => parseEndpoints(text, invalidArgument)).toThrow('INVALID_ARGUMENT');
   });
 
   it('ignores an advertised URL that is a Unix socket', () => {
