@@ -1,4 +1,4 @@
-/** Renders the current Helm chart with the default values and the documented values of each release. */
+/** Renders the current Helm chart with the default values and the documented values of the previous release. */
 import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { installKubernetesTools } from '../../deploy/kubernetes-tools.js';
 import { brokenRules } from '../../deploy/manifest-rules.js';
 import { objectsIn, type Rendered } from '../../deploy/rendered-objects.js';
-import { needsHistory, type Release, RELEASES, releaseSources } from './old-release.js';
+import { needsHistory, releaseSources } from './old-release.js';
 
 const CHART = 'deploy/helm/quorate';
 const currentChart = resolve(import.meta.dirname, '../../..', CHART);
@@ -16,7 +16,7 @@ const tools = await installKubernetesTools(scratch);
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
-/** Values that every released chart describes in prose or in values.yaml, and the JSON that each must produce. */
+/** Values that the released chart describes in prose or in values.yaml, and the JSON that each must produce. */
 const DESCRIBED: Readonly<Record<string, string>> = {
   'replicaCount=5': '"replicas":5',
   'updatePartition=2': '"partition":2',
@@ -39,10 +39,9 @@ function assignments(value: unknown, path: readonly string[] = []): string[] {
   return Object.entries(value).flatMap(([key, child]) => assignments(child, [...path, key]));
 }
 
-/** Returns the assignments in the YAML blocks and helm commands of a release's Kubernetes guide. */
-async function documentedValues(release: Release, defaults: object): Promise<string[]> {
-  const guide = release === 'febb792a' ? 'deploy/README.md' : 'docs/operations/kubernetes.md';
-  const text = await readFile(join(await releaseSources(release), guide), 'utf8');
+/** Returns the assignments in the YAML blocks and helm commands of the release's Kubernetes guide. */
+async function documentedValues(defaults: object): Promise<string[]> {
+  const text = await readFile(join(await releaseSources(), 'docs/operations/kubernetes.md'), 'utf8');
   const blocks = [...text.matchAll(/^```yaml\n(.*?)^```/gms)]
     .map(([, block = '']): object => parse(block))
     .filter((block) => Object.keys(block).every((key) => key in defaults));
@@ -82,32 +81,27 @@ function immutableFields(objects: readonly Rendered[]): object {
 const namesOf = (objects: readonly Rendered[]) => objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`);
 
 describe.runIf(needsHistory() && tools !== undefined)('the current Helm chart', () => {
-  // The first release had no chart.
-  describe.each(RELEASES.slice(1))('with the values of release %s', (release) => {
-    it.each(['--values', '--reuse-values'])(
-      'renders a valid upgrade that keeps those values (helm %s)',
-      async (mode) => {
-        const oldChart = join(await releaseSources(release), CHART);
-        const oldValues = join(oldChart, 'values.yaml');
-        const chart = await mkdtemp(join(scratch, 'chart-'));
-        await cp(currentChart, chart, { recursive: true });
-        if (mode === '--reuse-values') await cp(oldValues, join(chart, 'values.yaml'));
-        const documented = await documentedValues(release, parse(await readFile(oldValues, 'utf8')));
-        expect(documented).toContain('tls.peerSecret=quorate-members');
-        const effects = Object.fromEntries(
-          documented.map((assignment) => [assignment, assignment.replace(/^.*?=/, '')]),
-        );
+  it.each(['--values', '--reuse-values'])(
+    'renders a valid upgrade that keeps the values of the previous release (helm %s)',
+    async (mode) => {
+      const oldChart = join(await releaseSources(), CHART);
+      const oldValues = join(oldChart, 'values.yaml');
+      const chart = await mkdtemp(join(scratch, 'chart-'));
+      await cp(currentChart, chart, { recursive: true });
+      if (mode === '--reuse-values') await cp(oldValues, join(chart, 'values.yaml'));
+      const documented = await documentedValues(release, parse(await readFile(oldValues, 'utf8')));
+      expect(documented).toContain('tls.peerSecret=quorate-members');
+      const effects = Object.fromEntries(documented.map((assignment) => [assignment, assignment.replace(/^.*?=/, '')]));
 
-        for (const values of [{}, { ...effects, ...DESCRIBED }]) {
-          const args = [`--values=${oldValues}`, ...Object.keys(values).map((assignment) => `--set=${assignment}`)];
-          const [before, after] = await Promise.all([render(oldChart, ...args), render(chart, ...args)]);
-          await expectValid(after);
-          expect(namesOf(after)).toEqual(expect.arrayContaining(namesOf(before)));
-          expect(immutableFields(after)).toEqual(immutableFields(before));
-          const json = JSON.stringify(after);
-          expect(Object.entries<string>(values).filter(([, effect]) => !json.includes(effect))).toEqual([]);
-        }
-      },
-    );
-  });
+      for (const values of [{}, { ...effects, ...DESCRIBED }]) {
+        const args = [`--values=${oldValues}`, ...Object.keys(values).map((assignment) => `--set=${assignment}`)];
+        const [before, after] = await Promise.all([render(oldChart, ...args), render(chart, ...args)]);
+        await expectValid(after);
+        expect(namesOf(after)).toEqual(expect.arrayContaining(namesOf(before)));
+        expect(immutableFields(after)).toEqual(immutableFields(before));
+        const json = JSON.stringify(after);
+        expect(Object.entries<string>(values).filter(([, effect]) => !json.includes(effect))).toEqual([]);
+      }
+    },
+  );
 });

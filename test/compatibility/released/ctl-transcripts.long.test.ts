@@ -1,6 +1,6 @@
 /**
- * Replays the `quoratectl` transcripts of earlier releases against the current code. A transcript records neither stdin
- * nor the cluster's state, so this file supplies both.
+ * Replays the `quoratectl` transcripts of the previous release against the current code. A transcript records neither
+ * stdin nor the cluster's state, so this file supplies both.
  */
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ import {
 import { splitCommand } from '../../ctl/transcript.js';
 import { freePort } from '../../harness/ports.js';
 import { expectCompatible, readTranscript, type RecordedCommand } from './ctl-transcript.js';
-import { needsHistory, RELEASES, releaseSources } from './old-release.js';
+import { needsHistory, releaseSources } from './old-release.js';
 
 interface Member {
   readonly server: RunningServer;
@@ -81,63 +81,52 @@ const fakeClusters = new Map<string, readonly FakeMember[]>([
   ...Object.entries(cases).map(([name, fakes]) => [`doctor/${name.replaceAll(/\W+/g, '-')}`, fakes] as const),
 ]);
 
-/** Since 0.2.0, `doctor` queries an unreachable member through its peers, so this case has other findings. */
-const SUPERSEDED = 'febb792a doctor/the-leader-does-not-answer-here-though-the-others-follow-it: doctor -o raw';
+describe.runIf(needsHistory())('the recorded quoratectl commands of the previous release', () => {
+  const transcripts = new Map<string, readonly RecordedCommand[]>();
 
-describe.runIf(needsHistory())('backward compatibility: the recorded quoratectl commands', () => {
-  // The first release had no quoratectl.
-  describe.each(RELEASES.slice(1))('of release %s', (release) => {
-    const transcripts = new Map<string, readonly RecordedCommand[]>();
-
-    beforeAll(async () => {
-      const folder = join(await releaseSources(release), 'test/testdata/ctl');
-      for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-        if (file.endsWith('.txt') && file !== 'help.txt')
-          transcripts.set(file.replace(/\.txt$/, ''), readTranscript(join(folder, file)));
-      }
-      // The commands of `queue-jobs` were recorded in the middle of `queues`.
-      const queues = transcripts.get('queues') ?? [];
-      const at = queues.findIndex(({ command }) => command.startsWith('queues dead'));
-      transcripts.set('queues', [
-        ...queues.slice(0, at),
-        ...(transcripts.get('queue-jobs') ?? []),
-        ...queues.slice(at),
-      ]);
-      transcripts.delete('queue-jobs');
-    });
-
-    it('include at least 350 commands, each with a test fixture to run against', () => {
-      expect([...transcripts.keys()].filter((name) => !(name in setups) && !fakeClusters.has(name))).toEqual([]);
-      expect([...transcripts.values()].flat().length).toBeGreaterThanOrEqual(350);
-    });
-
-    it('keep their exit codes and machine-readable output on a real member', async () => {
-      const member = await startMember();
-      for (const [name, setup] of Object.entries(setups)) {
-        const prepare = await setup?.(member);
-        for (const recorded of transcripts.get(name) ?? []) {
-          let command = prepare ? await prepare(recorded.command) : recorded.command;
-          for (const [from, to] of Object.entries(member.replacements)) command = command.replace(from, to);
-          // `context show` lists a setting by its source, and was recorded without this variable.
-          const environment = { ...member.environment, ...(name === 'contexts' && { QUORATE_TIMEOUT: '' }) };
-          expectCompatible(await runCtl(splitCommand(command), { environment, input: stdinFor(recorded) }), recorded);
-        }
-      }
-    });
-
-    it.each([...fakeClusters])(
-      'keep their exit codes and machine-readable diagnosis in the scenario %s',
-      async (name, fakes) => {
-        const members = await FakeMembers.start(fakes);
-        onTestFinished(() => members.stop());
-        const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '', XDG_CONFIG_HOME: '/nonexistent' };
-        for (const recorded of transcripts.get(name) ?? []) {
-          if (`${release} ${name}: ${recorded.command}` === SUPERSEDED) continue;
-          expectCompatible(await runCtl(splitCommand(recorded.command), { environment }), recorded);
-        }
-      },
-    );
+  beforeAll(async () => {
+    const folder = join(await releaseSources(), 'test/testdata/ctl');
+    for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
+      if (file.endsWith('.txt') && file !== 'help.txt')
+        transcripts.set(file.replace(/\.txt$/, ''), readTranscript(join(folder, file)));
+    }
+    // The commands of `queue-jobs` were recorded in the middle of `queues`.
+    const queues = transcripts.get('queues') ?? [];
+    const at = queues.findIndex(({ command }) => command.startsWith('queues dead'));
+    transcripts.set('queues', [...queues.slice(0, at), ...(transcripts.get('queue-jobs') ?? []), ...queues.slice(at)]);
+    transcripts.delete('queue-jobs');
   });
+
+  it('include at least 350 commands, each with a test fixture to run against', () => {
+    expect([...transcripts.keys()].filter((name) => !(name in setups) && !fakeClusters.has(name))).toEqual([]);
+    expect([...transcripts.values()].flat().length).toBeGreaterThanOrEqual(350);
+  });
+
+  it('keep their exit codes and machine-readable output on a real member', async () => {
+    const member = await startMember();
+    for (const [name, setup] of Object.entries(setups)) {
+      const prepare = await setup?.(member);
+      for (const recorded of transcripts.get(name) ?? []) {
+        let command = prepare ? await prepare(recorded.command) : recorded.command;
+        for (const [from, to] of Object.entries(member.replacements)) command = command.replace(from, to);
+        // `context show` lists a setting by its source, and was recorded without this variable.
+        const environment = { ...member.environment, ...(name === 'contexts' && { QUORATE_TIMEOUT: '' }) };
+        expectCompatible(await runCtl(splitCommand(command), { environment, input: stdinFor(recorded) }), recorded);
+      }
+    }
+  });
+
+  it.each([...fakeClusters])(
+    'keep their exit codes and machine-readable diagnosis in the scenario %s',
+    async (name, fakes) => {
+      const members = await FakeMembers.start(fakes);
+      onTestFinished(() => members.stop());
+      const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '', XDG_CONFIG_HOME: '/nonexistent' };
+      for (const recorded of transcripts.get(name) ?? []) {
+        expectCompatible(await runCtl(splitCommand(recorded.command), { environment }), recorded);
+      }
+    },
+  );
 });
 
 /** Starts an in-memory member that runs until the test ends. */

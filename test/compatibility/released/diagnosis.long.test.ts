@@ -1,4 +1,4 @@
-/** `quoratectl events`, `doctor` and the console against real members of release 0.2.0, before and during an upgrade. */
+/** `quoratectl events`, `doctor` and the console against members of the previous release, before and during an upgrade. */
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
 import type { Table, ViewReply } from '../../../console/protocol.js';
@@ -6,7 +6,7 @@ import { runCtl } from '../../ctl/fake-host.js';
 import { isCriticalOnlyForLatency } from '../../harness/busy-machine.js';
 import { type ClusterMember, withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory } from './old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.js';
 
 async function ctl({ spec }: ClusterMember, line: string): Promise<string> {
   const { output, errors, code } = await runCtl(line.split(' '), { environment: { QUORATE_ENDPOINTS: spec.endpoint } });
@@ -34,9 +34,9 @@ async function stage(member: ClusterMember, name: string): Promise<void> {
   }
 }
 
-describe.runIf(requirePeer('quorate') && needsHistory())('diagnosis with members of release 0.2.0', () => {
-  it('lists each event once, and finds stuck work as soon as one member is upgraded', async () => {
-    await withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
+describe.runIf(requirePeer('quorate') && needsHistory())('diagnosis with members of the previous release', () => {
+  it('lists each event once, and finds stuck work', async () => {
+    await withCluster({ program: 'quorate', main: await buildRelease(PREVIOUS_RELEASE) }, async (cluster) => {
       const [old, upgraded] = cluster.members as [ClusterMember, ClusterMember];
       const members = cluster.members.map(({ name }) => name);
       const events = async (name: string) =>
@@ -45,7 +45,6 @@ describe.runIf(requirePeer('quorate') && needsHistory())('diagnosis with members
 
       await stage(old, 'before');
       await expect.poll(() => events('before')).toMatchObject(once);
-      expect(await ctl(old, 'doctor')).toContain('the check needs a member of release 0.3.0');
 
       await upgraded.stop();
       await upgraded.start(quorateMain);
@@ -55,35 +54,11 @@ describe.runIf(requirePeer('quorate') && needsHistory())('diagnosis with members
       expect((await events('during'))[0]).toMatchObject({ lock: 'mutex/during', client: 'deploy-7' });
       expect(await events('before')).toHaveLength(2);
       await expect.poll(() => ctl(old, 'doctor')).toMatch(/queues show before/);
-      expect(await ctl(old, 'doctor')).not.toContain('the check needs');
 
       const [table] = (await blocksOf(upgraded, 'events', { search: 'during' })) as Table[];
       expect(table?.rows).toHaveLength(2);
       const overview = JSON.stringify(await blocksOf(upgraded, 'overview'));
       expect(overview).toMatch(/3 of 3 members reachable.*dead letter.*Locks lost.*mutex\/during.*deploy-7/);
-    });
-  });
-
-  it('works as before if a member lacks the reports of failed terms, and shows those that an upgraded member has', async () => {
-    await withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
-      const [old, upgraded] = cluster.members as [ClusterMember, ClusterMember];
-      await upgraded.stop();
-      await upgraded.start(quorateMain);
-      await cluster.untilSettled();
-      const logged: string[] = [];
-      const log = (message: string): void => void logged.push(message);
-      const logger = { debug() {}, info() {}, warn: log, error: log };
-      for (const member of [old, upgraded]) {
-        const client = await connect(member.spec.endpoint, { timeout: 60_000, logger });
-        const fail = (): Promise<never> => Promise.reject(new Error('disk full'));
-        for (let term = 0; term < 3; term += 1)
-          await expect(client.election(member.name).lead(fail)).rejects.toThrow('disk full');
-        await client.kv.put('after', '');
-        if (member === upgraded) await expect.poll(() => ctl(upgraded, 'elections ls')).toContain('disk full');
-        await client.close();
-      }
-      expect(logged.filter((message) => /report|UNIMPLEMENTED/i.test(message))).toEqual([]);
-      expect(await ctl(old, 'elections ls')).not.toContain('disk full');
     });
   });
 });

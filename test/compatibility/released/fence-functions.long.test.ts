@@ -1,9 +1,8 @@
 /** Runs the current SDK and migration on a database that has the PostgreSQL functions of a release. */
 import { existsSync } from 'node:fs';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, it, onTestFinished, vi } from 'vitest';
 import { requireDatabase, useDatabase } from '../../client/integrations/fence/databases.js';
-import { RELEASES } from './old-release.js';
-import { releasedFile, runReleasedProgram } from './released-data.js';
+import { checkSample, releasedFile, RELEASES } from './released-data.js';
 
 const releases = RELEASES.filter((release) => existsSync(releasedFile(release, 'fence.sql')));
 
@@ -14,6 +13,6 @@ describe.runIf(requireDatabase('postgres')).each(releases)('the PostgreSQL funct
     // The program passes only a host to `pg`.
     vi.stubEnv('PGPORT', String(port()));
     onTestFinished(() => void vi.unstubAllEnvs());
-    expect(await runReleasedProgram(['127.0.0.1'], 'fence', release)).toBe(`program of ${release}: fence holds`);
+    await checkSample(release, ['127.0.0.1'], 'fence');
   });
 });

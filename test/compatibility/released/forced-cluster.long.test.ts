@@ -1,4 +1,4 @@
-/** `--force-new-cluster` raises the fencing tokens outside the log, and members of older releases must get them too. */
+/** `--force-new-cluster` raises the fencing tokens outside the log, and members of the previous release must get them. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { memberArguments, type MemberSpec, planMembers, quorateMain, untilServing } from '../../harness/etcd.js';
 import { startProcess } from '../../harness/process.js';
-import { buildRelease, needsHistory } from './old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.js';
 import { StoreView } from './store-view.js';
 
 const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
@@ -19,11 +19,11 @@ async function start(main: string, spec: MemberSpec, ...flags: readonly string[]
   return member;
 }
 
-it.runIf(needsHistory()).each(['4933b45a', '1e92becd'] as const)(
-  'a member of release %s joins a forced cluster, and computes the same fencing tokens',
+it.runIf(needsHistory())(
+  'a member of the previous release joins a forced cluster, and computes the same fencing tokens',
   { timeout: 600_000 },
-  async (release) => {
-    const oldMain = await buildRelease(release);
+  async () => {
+    const oldMain = await buildRelease(PREVIOUS_RELEASE);
     const root = await mkdtemp(join(tmpdir(), 'quorate-forced-cluster-'));
     onTestFinished(() => rm(root, { recursive: true }));
     const [first, second] = (await planMembers(2, root)) as [MemberSpec, MemberSpec];

@@ -1,4 +1,4 @@
-/** Fastify instances with the plugin of 0.2.0 and with the current one share their idempotency records. */
+/** Fastify instances with the plugin of the previous release and with the current one share their idempotency records. */
 import { resolve } from 'node:path';
 import { fastifyCompress } from '@fastify/compress';
 import { fastifyEtag } from '@fastify/etag';
@@ -7,10 +7,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as currentPlugin from '../../../client/integrations/fastify/index.js';
 import { CARD, mask } from '../../client/integrations/frameworks/fastify-cases.js';
 import { requirePeer, useMembers } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
 
-const RELEASE = '66fa5c96';
-const UNCHANGED = ['/json', '/bytes', '/empty', '/compressed'];
+const ROUTES = ['/json', '/bytes', '/empty', '/compressed', '/masked'];
 
 describe.runIf(requirePeer('quorate') && needsHistory())('idempotency records during a deploy', () => {
   const cluster = useMembers('quorate', 1);
@@ -37,24 +36,21 @@ describe.runIf(requirePeer('quorate') && needsHistory())('idempotency records du
   }
 
   beforeAll(async () => {
-    await releasedSdk(RELEASE);
-    old = await create(await import(resolve(await buildRelease(RELEASE), '../../../client/dist/fastify/index.js')));
+    await releasedSdk();
+    old = await create(
+      await import(resolve(await buildRelease(PREVIOUS_RELEASE), '../../../client/dist/integrations/fastify/index.js')),
+    );
     current = await create(currentPlugin);
   }, 600_000);
   afterAll(() => Promise.all([old.close(), current.close()]));
 
-  it.each([...UNCHANGED, '/masked'])('the current plugin replays a record of 0.2.0 for %s', async (url) => {
+  it.each(ROUTES)('the current plugin replays an old record for %s', async (url) => {
     const first = await post(old, url, 'old');
     expect(await post(current, url, 'old')).toEqual({ ...first, 'idempotent-replayed': 'true' });
   });
 
-  it.each(UNCHANGED)('0.2.0 replays a current record for %s', async (url) => {
+  it.each(ROUTES)('the old plugin replays a current record for %s', async (url) => {
     const first = await post(current, url, 'new');
     expect(await post(old, url, 'new')).toMatchObject({ ...first, 'idempotent-replayed': 'true' });
-  });
-
-  it("0.2.0 responds with 409 instead of applying a route's onSend hook twice", async () => {
-    await post(current, '/masked', 'new');
-    expect((await post(old, '/masked', 'new')).statusCode).toBe(409);
   });
 });

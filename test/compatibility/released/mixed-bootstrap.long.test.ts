@@ -1,4 +1,4 @@
-/** Releases up to 0.3.0 take the cluster ID from the flags, and later ones from the disks of the initial members. */
+/** Members of the previous release and of this build derive the same cluster ID. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,23 +6,13 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { memberArguments, planMembers, quorateMain, untilServing } from '../../harness/etcd.js';
 import { startProcess } from '../../harness/process.js';
-import { buildRelease, needsHistory } from './old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE } from './old-release.js';
 
-it.runIf(needsHistory()).each([
-  [0, '4933b45a'],
-  [1, '4933b45a'],
-  [2, '4933b45a'],
-  [1, 'bbed14d6'],
-  [1, '260883ee'],
-  [1, '1e92becd'],
-  [1, '35c4e74e'],
-  [1, '7f2a11ac'],
-  [1, '285f7154'],
-] as const)(
-  'three members, %i of them of release %s, bootstrap one cluster, which keeps its ID when each changes its release',
+it.runIf(needsHistory()).each([1, 2])(
+  'three members, %i of them of the previous release, bootstrap one cluster, which keeps its ID when each changes its release',
   { timeout: 600_000 },
-  async (oldCount, release) => {
-    const oldMain = await buildRelease(release);
+  async (oldCount) => {
+    const oldMain = await buildRelease(PREVIOUS_RELEASE);
     const root = await mkdtemp(join(tmpdir(), 'quorate-mixed-bootstrap-'));
     onTestFinished(() => rm(root, { recursive: true }));
     const specs = await planMembers(3, root);

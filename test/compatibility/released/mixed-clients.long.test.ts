@@ -1,4 +1,4 @@
-/** A client of 0.3.0 or later and a current client share locks, barriers and schedules, on members of either release. */
+/** A client of the previous release and a current one share locks, barriers and schedules, on members of either. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type CronRun, put } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -7,27 +7,16 @@ import { aborted, never } from '../../client/fixture.js';
 import { runCtl } from '../../ctl/fake-host.js';
 import { Cluster, type ClusterOptions } from '../../harness/cluster.js';
 import { requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
 
-const COMMITS = {
-  '0.3.0': '4933b45a',
-  '0.4.0': 'bbed14d6',
-  '0.5.0': '260883ee',
-  '0.6.0': '1e92becd',
-  '0.7.0': '35c4e74e',
-  '0.8.0': '7f2a11ac',
-  '0.9.0': '285f7154',
-} as const;
-type Old = keyof typeof COMMITS;
-type Version = Old | 'current';
+type Version = 'previous' | 'current';
 
-const OLD = Object.keys(COMMITS) as Old[];
 const PATIENT = { timeout: 60_000 };
 const BUILD_MS = 600_000;
 const CART = Array.from({ length: 17 }, (_, index) => `item-${index}`);
-const pairsWith = (old: Old): [Version, Version][] => [
-  [old, 'current'],
-  ['current', old],
+const PAIRS: readonly [Version, Version][] = [
+  ['previous', 'current'],
+  ['current', 'previous'],
 ];
 
 let endpoint: string;
@@ -37,11 +26,11 @@ const clients: Client[] = [];
 function useMember(version: Version | 'etcd'): void {
   let cluster: Cluster | undefined;
   beforeAll(async () => {
-    for (const commit of Object.values(COMMITS)) await releasedSdk(commit);
+    await releasedSdk();
     const options: ClusterOptions = { program: version === 'etcd' ? 'etcd' : 'quorate', size: 1 };
     cluster = await Cluster.start({
       ...options,
-      ...(version !== 'etcd' && version !== 'current' && { main: await buildRelease(COMMITS[version]) }),
+      ...(version === 'previous' && { main: await buildRelease(PREVIOUS_RELEASE) }),
     });
     endpoint = (await cluster.untilSettled()).leader.spec.endpoint;
   }, BUILD_MS);
@@ -52,19 +41,19 @@ function useMember(version: Version | 'etcd'): void {
 }
 
 async function open(version: Version): Promise<Client> {
-  const sdk = version === 'current' ? { connect } : await releasedSdk(COMMITS[version]);
+  const sdk = version === 'current' ? { connect } : await releasedSdk();
   const client = await sdk.connect(endpoint, { ...PATIENT, logger: silentLogger });
   clients.push(client);
   return client;
 }
 
 /** Passes a barrier with each group of clients. No group leaves before its clients close. */
-async function passAbandonedBarrier(old: Old): Promise<void> {
+async function passAbandonedBarrier(): Promise<void> {
   const enter = (client: Client): Promise<unknown> => client.barrier('b').enter({ count: 2, ...PATIENT });
   const { kv } = await open('current');
   for (const [one, other] of [
-    [old, old],
-    ['current', old],
+    ['previous', 'previous'],
+    ['current', 'previous'],
     ['current', 'current'],
   ] as const) {
     const [first, second] = [await open(one), await open(other)];
@@ -76,15 +65,13 @@ async function passAbandonedBarrier(old: Old): Promise<void> {
   }
 }
 
-const SETUPS = OLD.flatMap((old) => [[old, old] as const, [old, 'current'] as const]);
-
-describe.runIf(requirePeer('quorate') && needsHistory()).each(SETUPS)(
-  'with a %s client, on a %s member',
-  (release, member) => {
+describe.runIf(requirePeer('quorate') && needsHistory()).each(['previous', 'current'] as const)(
+  'on a %s member',
+  (member) => {
     useMember(member);
 
     it('old and new clients lose no update under a contended lock', async () => {
-      const both = [await open(release), await open('current')];
+      const both = [await open('previous'), await open('current')];
       const read = async (client: Client): Promise<number> => Number((await client.kv.get('count'))?.text() ?? 0);
       const increment = (client: Client): Promise<unknown> =>
         client.mutex('count').run(async (lock) => {
@@ -98,7 +85,7 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(SETUPS)(
       expect(await Promise.all(both.map(read))).toEqual([40, 40]);
     });
 
-    it.each(pairsWith(release))('a forced release reaches a %s holder and a %s waiter', async (holder, waiter) => {
+    it.each(PAIRS)('a forced release reaches a %s holder and a %s waiter', async (holder, waiter) => {
       const held = await (await open(holder)).mutex('forced').acquire();
       const lost = aborted(held.signal);
       const next = (await open(waiter)).mutex('forced').run(({ token }) => token);
@@ -111,13 +98,13 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(SETUPS)(
       expect(await next).toBeGreaterThan(held.token);
     });
 
-    it.each(pairsWith(release))('a %s client gives up a lock with keepFor for a %s waiter', async (holder, waiter) => {
+    it.each(PAIRS)('a %s client gives up a lock with keepFor for a %s waiter', async (holder, waiter) => {
       const kept = await (await open(holder)).mutex('kept', { keepFor: 600_000 }).run(({ token }) => token);
       expect(await (await open(waiter)).mutex('kept').run(({ token }) => token, PATIENT)).toBeGreaterThan(kept);
     });
 
     it('the lockDelay applies when a current client closes beside its running callback', async () => {
-      const [holder, waiter] = [await open('current'), await open(release)];
+      const [holder, waiter] = [await open('current'), await open('previous')];
       const [ttl, lockDelay] = [3_000, 4_000];
       const started = createDeferred<void>();
       const work = (): Promise<never> => {
@@ -133,7 +120,7 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(SETUPS)(
     });
 
     it('client.locks sees and waits for the mutex of an old client, and learns that it waits', async () => {
-      const [old, { locks }] = [await open(release), await open('current')];
+      const [old, { locks }] = [await open('previous'), await open('current')];
       const held = await old.mutex('web').acquire();
       expect(await locks.request('web', { ifAvailable: true }, (lock) => lock)).toBeNull();
       const granted = locks.request('web', async (lock) => {
@@ -146,64 +133,40 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(SETUPS)(
       expect(await old.mutex('web').run(({ token }) => token)).toBeGreaterThan(await granted);
     });
 
-    it('new and mixed groups pass a barrier that an earlier group did not leave', () => passAbandonedBarrier(release));
+    it('a steal and a multiLock of 17 names exclude an old client', async () => {
+      const [old, current] = [await open('previous'), await open('current')];
+      const held = await old.mutex('stolen').acquire();
+      await current.locks.request('stolen', { steal: true }, () => aborted(held.signal));
+      expect(held.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
+      await current.multiLock(CART).acquire();
+      expect(await old.mutex('item-16').tryAcquire()).toBeNull();
+    });
+
+    it.each(PAIRS)('a cron catch-up passes from a %s instance to a %s instance', async (from, to) => {
+      const [first, second] = [await open(from), await open(to)];
+      const options = { rule: '0 0 1 1 *', timezone: 'UTC', missed: { all: 3 } };
+      // The schedule was registered long ago, and has missed every run.
+      const since = '2000-01-01T00:00:00.000Z';
+      await first.kv.put(`cron/${from}/spec`, JSON.stringify({ ...options, since }));
+      await first.kv.put(`cron/${from}/last`, `${since} {"claim":"gone"}`);
+      const runs: CronRun[] = [];
+      await first.cron(from, options, (run) => {
+        runs.push(run);
+        return aborted(run.stopSignal);
+      });
+      await expect.poll(() => runs.length, PATIENT).toBe(1);
+      await first.close(PATIENT);
+      expect(runs).toHaveLength(1);
+      await second.cron(from, options, (run) => runs.push(run));
+      await expect.poll(() => runs.map(({ attempt }) => attempt), PATIENT).toEqual([1, 1, 1]);
+      expect(new Set(runs.map(({ scheduledAt }) => scheduledAt.getTime())).size).toBe(3);
+    });
+
+    it('new and mixed groups pass a barrier that an earlier group did not leave', passAbandonedBarrier);
   },
 );
 
 describe.runIf(requirePeer('etcd') && needsHistory())('on etcd', () => {
   useMember('etcd');
-  it('new and mixed groups pass a barrier that an earlier group did not leave', () => passAbandonedBarrier('0.3.0'));
-});
-
-describe.runIf(requirePeer('quorate') && needsHistory())('only on a current member', () => {
-  useMember('current');
-
-  it('a steal and a multiLock of 17 names exclude a 0.3.0 client', async () => {
-    const [old, current] = [await open('0.3.0'), await open('current')];
-    const held = await old.mutex('stolen').acquire();
-    await current.locks.request('stolen', { steal: true }, () => aborted(held.signal));
-    expect(held.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
-    await current.multiLock(CART).acquire();
-    expect(await old.mutex('item-16').tryAcquire()).toBeNull();
-  });
-});
-
-describe.runIf(requirePeer('quorate') && needsHistory())('before the members are upgraded', () => {
-  useMember('0.3.0');
-
-  it('a steal and a multiLock of 17 names fail with a clear error, and change nothing', async () => {
-    const [old, current] = [await open('0.3.0'), await open('current')];
-    const held = await old.mutex('stolen').acquire();
-    const errors = [
-      await current.locks.request('stolen', { steal: true }, () => 'granted').catch(String),
-      await current.multiLock(CART).acquire().catch(String),
-    ];
-    expect(errors).toEqual([
-      expect.stringMatching(/UNSUPPORTED: steal needs release 0.4.0/),
-      expect.stringMatching(/17 names, at most 16/),
-    ]);
-    expect(await held.release()).toBe(true);
-    expect(await current.multiLock(CART.slice(1)).run(() => 'granted')).toBe('granted');
-  });
-
-  it.each(pairsWith('0.3.0'))('a cron catch-up passes from a %s instance to a %s instance', async (from, to) => {
-    const [first, second] = [await open(from), await open(to)];
-    const options = { rule: '0 0 1 1 *', timezone: 'UTC', missed: { all: 3 } };
-    // The schedule was registered long ago, and has missed every run.
-    const since = '2000-01-01T00:00:00.000Z';
-    await first.kv.put(`cron/${from}/spec`, JSON.stringify({ ...options, since }));
-    await first.kv.put(`cron/${from}/last`, `${since} {"claim":"gone"}`);
-    const runs: CronRun[] = [];
-    await first.cron(from, options, (run) => {
-      runs.push(run);
-      // An instance of 0.3.0 leaves runs to its successor only if its job outlasts `close`.
-      return from === 'current' ? aborted(run.stopSignal) : never();
-    });
-    await expect.poll(() => runs.length, PATIENT).toBe(1);
-    await first.close(from === 'current' ? PATIENT : { timeout: 500 });
-    expect(runs).toHaveLength(1);
-    await second.cron(from, options, (run) => runs.push(run));
-    await expect.poll(() => runs.map(({ attempt }) => attempt), PATIENT).toEqual([1, 1, 1]);
-    expect(new Set(runs.map(({ scheduledAt }) => scheduledAt.getTime())).size).toBe(3);
-  });
+  it('new and mixed groups pass a barrier that an earlier group did not leave', passAbandonedBarrier);
 });

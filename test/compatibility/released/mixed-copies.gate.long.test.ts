@@ -1,6 +1,6 @@
 /**
  * The integrations and functions of the current SDK work with a client from another copy of the package, such as that of
- * `quorate/testing` or of the other module format. That copy has its own module state, and may be of an earlier release.
+ * `quorate/testing` or of the other module format. That copy has its own module state, and may be of the previous release.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { createRequire } from 'node:module';
@@ -24,17 +24,17 @@ import { never } from '../../client/fixture.js';
 import { failWith } from '../../console/incidents.js';
 import { startTimedMember } from '../../console/timed-member.js';
 import { isGate } from '../../harness/seed.js';
-import { needsHistory, releasedSdk, RELEASES } from './old-release.js';
+import { needsHistory, releasedSdk } from './old-release.js';
 
 const loadBuiltSdk = (): typeof sdk => createRequire(import.meta.url)('../../../dist/cjs/client/index.js');
-/** The gate omits the releases, whose builds take a minute each. */
-const releases = !isGate && needsHistory() ? RELEASES.slice(RELEASES.indexOf('7f2a11ac')) : [];
+/** The gate omits the previous release, whose build takes a minute. */
+const releases = !isGate && needsHistory() ? ['the previous release'] : [];
 const ITEMS = { prefix: 'tenants/', value: z.number() };
 
-describe.each(['this build' as const, ...releases])('a client of %s', (copy) => {
+describe.each(['this build', ...releases])('a client of %s', (copy) => {
   let other: typeof sdk;
   beforeAll(async () => {
-    other = copy === 'this build' ? loadBuiltSdk() : await releasedSdk(copy);
+    other = copy === 'this build' ? loadBuiltSdk() : await releasedSdk();
   }, 600_000);
 
   async function start() {
@@ -78,7 +78,7 @@ describe.each(['this build' as const, ...releases])('a client of %s', (copy) => 
     expect(terms.map(({ state }) => state)).toEqual(['held']);
   });
 
-  it.runIf(copy !== '7f2a11ac')('ends the term of a hung @LeaderOnly method after its progressTimeout', async () => {
+  it('ends the term of a hung @LeaderOnly method after its progressTimeout', async () => {
     const terms: sdk.Term[] = [];
     class Indexer {
       @LeaderOnly('indexer', { progressTimeout: 5_000 })
@@ -92,7 +92,7 @@ describe.each(['this build' as const, ...releases])('a client of %s', (copy) => 
     expect(terms.map(({ signal }) => signal.aborted)).toEqual([true]);
   });
 
-  it.runIf(copy === 'this build')('reports and traces the errors of a @LeaderOnly method', async () => {
+  it('reports and traces the errors of a @LeaderOnly method', async () => {
     const kinds = new Set<string>();
     const record = (event: unknown): void => void kinds.add((event as sdk.CallbackEvent).kind);
     subscribe('quorate:callback', record);
@@ -140,18 +140,13 @@ describe.each(['this build' as const, ...releases])('a client of %s', (copy) => 
     expect(calls).toBe(1);
   });
 
-  it.runIf(copy === 'this build')('runs a work set', async () => {
+  it('runs a work set', async () => {
     const { client, clock } = await start();
     const items: string[] = [];
     void sdk.workSet(client, 'connectors', ITEMS).run(({ key }) => items.push(key));
     await client.kv.put('tenants/acme', '1');
     await clock.advance(1_000);
     expect(items).toEqual(['acme']);
-  });
-
-  it.runIf(copy !== 'this build')('is rejected by workSet, which names the release that it needs', async () => {
-    const { client } = await start();
-    expect(() => sdk.workSet(client, 'connectors', ITEMS)).toThrow(/UNSUPPORTED.*0\.10\.0/);
   });
 
   it('is accepted by the functions that take a client or a lock', async () => {

@@ -1,4 +1,4 @@
-/** Expiring locks beside the members, the SDK and the `quoratectl` of 0.9.0, which do not know them, and on etcd. */
+/** Expiring locks beside the members, the SDK and the `quoratectl` of the previous release, and on etcd. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import fc from 'fast-check';
@@ -7,15 +7,11 @@ import { type Client, connect, extendLock, releaseLock } from '../../../client/i
 import { silentLogger } from '../../../client/lib/logger.js';
 import { encodeCommand } from '../../../server/node/codec/command-codec.js';
 import { encodeGrant } from '../../../server/storage/codec/grant-codec.js';
-import { runCtl } from '../../ctl/fake-host.js';
-import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.js';
-import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.js';
+import { requirePeer, useMembers } from '../../harness/etcd.js';
 import { grantCommand, grantEntry, proposalId } from '../../server/node/arbitraries.js';
-import { buildRelease, needsHistory, releasedBundle, releasedSdk } from './old-release.js';
+import { needsHistory, releasedBundle, releasedSdk } from './old-release.js';
 
-const RELEASE = '285f7154';
 const PATIENT = { timeout: 60_000 };
-const LEVEL_9 = /"featureLevel":9,"msg":"feature level raised/;
 const owner = 'checkout-17';
 const expiry = { owner, duration: 3_600_000 };
 
@@ -38,54 +34,9 @@ async function expectUnsupported(client: Client): Promise<void> {
   }
 }
 
-async function makeLeader(cluster: Cluster, member: ClusterMember): Promise<void> {
-  const move = async (): Promise<string> => {
-    const { leader } = await cluster.untilSettled();
-    if (leader !== member) await runCtl(['--endpoints', leader.spec.endpoint, 'members', 'lead', member.name]);
-    return leader.name;
-  };
-  await expect.poll(move, PATIENT).toBe(member.name);
-}
-
-async function update(cluster: Cluster, member: ClusterMember): Promise<void> {
-  await member.stop();
-  await member.start(quorateMain);
-  await cluster.untilSettled();
-}
-
-describe.runIf(requirePeer('quorate') && needsHistory())('expiring locks and 0.9.0', () => {
-  it('are refused until the last member is updated, whichever member leads or serves', async () => {
-    await withCluster({ program: 'quorate', main: await buildRelease(RELEASE) }, async (cluster) => {
-      const [first, second, last] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-      await update(cluster, first);
-      await update(cluster, second);
-      const clients = [await open(first.spec.endpoint), await open(last.spec.endpoint)] as const;
-      for (const leader of [last, first, second]) {
-        await makeLeader(cluster, leader);
-        for (const client of clients) {
-          await expectUnsupported(client);
-          expect(await client.mutex('a').tryRun(() => 'ran')).toEqual({ acquired: true, result: 'ran' });
-        }
-      }
-      // The old member would refuse to start at level 9.
-      await last.stop();
-      await last.start();
-      await cluster.untilSettled();
-      expect(cluster.logTails(1_000)).not.toMatch(LEVEL_9);
-
-      await update(cluster, last);
-      // The leader learns the member's release when they connect.
-      await expect.poll(() => clients[0].mutex('a').tryAcquire(expiry), PATIENT).toMatchObject({ owner });
-      expect([await extendLock(clients[1], 'a', expiry), await releaseLock(clients[1], 'a', { owner })]).toEqual([
-        true,
-        true,
-      ]);
-      await expect.poll(() => cluster.logTails(1_000), PATIENT).toMatch(LEVEL_9);
-    });
-  });
-
-  it('do not change the bytes of other locks in the log and on disk, which members compare', async () => {
-    const load = async (file: string) => import(await releasedBundle(RELEASE, file));
+describe.runIf(requirePeer('quorate') && needsHistory())('expiring locks and the previous release', () => {
+  it('have the same bytes in the log and on disk, which members compare', async () => {
+    const load = async (file: string) => import(await releasedBundle(file));
     const oldLog: { encodeCommand: typeof encodeCommand } = await load('server/node/codec/command-codec.ts');
     const oldDisk: { encodeGrant: typeof encodeGrant } = await load('server/storage/codec/grant-codec.ts');
     fc.assert(
@@ -102,7 +53,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('expiring locks and 0.9
     const endpoint = (): string => members().endpoints[0] ?? '';
 
     it('the old SDK lists such a lock, waits for its end, and steals it', async () => {
-      const [current, old] = [await open(endpoint()), await open(endpoint(), await releasedSdk(RELEASE))];
+      const [current, old] = [await open(endpoint()), await open(endpoint(), await releasedSdk())];
       const { token } = await current.mutex('a').acquire(expiry);
       expect(await old.mutex('a').tryAcquire()).toBeNull();
       expect(await old.locks.query({ name: 'a' })).toMatchObject({ held: [{ name: 'a', mode: 'exclusive', token }] });
@@ -115,13 +66,13 @@ describe.runIf(requirePeer('quorate') && needsHistory())('expiring locks and 0.9
     });
 
     it('the old quoratectl shows such a lock, and forces its release', async () => {
-      const main = await releasedBundle(RELEASE, 'ctl/main.ts');
+      const main = await releasedBundle('ctl/main.ts');
       const ctl = async (...args: string[]): Promise<string> =>
         (await promisify(execFile)(process.execPath, [main, '--endpoints', endpoint(), '--timeout', '60s', ...args]))
           .stdout;
       const client = await open(endpoint());
       const { token } = await client.mutex('order/42').acquire(expiry);
-      expect(await ctl('version')).toContain('0.9.0');
+      expect(await ctl('version')).toContain('0.10.0');
       expect(await ctl('locks', 'list')).toContain('order/42');
       expect(await ctl('locks', 'show', 'order/42')).toContain(String(token));
       expect(await ctl('doctor')).not.toContain('order/42');

@@ -1,31 +1,28 @@
-/** Partition workers of 0.9.0 and of this build share one set, on members of either release. */
+/** Partition workers of the previous release and of this build share one set, on members of either release. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import * as current from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
-import { createDeferred } from '../../../common/deferred.js';
 import { Cluster } from '../../harness/cluster.js';
 import { requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
 
-const RELEASE = '285f7154';
 const COUNT = 12;
-/** A probation lasts 30 s. */
 const PATIENT = { timeout: 120_000 };
-type Version = '0.9.0' | 'current';
+type Version = 'previous' | 'current';
 const PAIRS: readonly [Version, Version][] = [
-  ['0.9.0', 'current'],
-  ['current', '0.9.0'],
+  ['previous', 'current'],
+  ['current', 'previous'],
 ];
 
-describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.9.0', 'current'])('on a %s member', (member) => {
+describe.runIf(requirePeer('quorate') && needsHistory()).each(['previous', 'current'])('on a %s member', (member) => {
   let cluster: Cluster;
   let released: typeof current;
   let endpoint: string;
   let sets = 0;
 
   beforeAll(async () => {
-    released = await releasedSdk(RELEASE);
-    const build = member === 'current' ? {} : { main: await buildRelease(RELEASE) };
+    released = await releasedSdk();
+    const build = member === 'current' ? {} : { main: await buildRelease(PREVIOUS_RELEASE) };
     cluster = await Cluster.start({ program: 'quorate', size: 1, ...build });
     endpoint = (await cluster.untilSettled()).leader.spec.endpoint;
   }, 600_000);
@@ -43,7 +40,6 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.9.0', 'current
       const client = await sdk.connect(endpoint, { ...PATIENT, logger: silentLogger });
       onTestFinished(() => client.close({ timeout: 0 }));
       const working = new Set<current.Partition>();
-      const hangs = new Map<current.Partition, Promise<void>>();
       const work = async (partition: current.Partition): Promise<void> => {
         const { index, signal, token } = partition;
         const before = latest.get(index);
@@ -51,22 +47,14 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.9.0', 'current
         latest.set(index, partition);
         starts.push(index);
         working.add(partition);
-        while (!signal.aborted && !hangs.has(partition)) {
+        while (!signal.aborted) {
           sdk.reportProgress(partition);
           await new Promise((resolve) => setTimeout(resolve, 50));
         }
         working.delete(partition);
-        await hangs.get(partition);
       };
       void client.partitions(name, { count: COUNT }).run(work, { ttl: 60_000, progressTimeout: 5_000 });
-      /** Makes one callback hang, and ignore its signal, until `repair` is called. */
-      const hangOne = () => {
-        const [partition = expect.unreachable()] = working;
-        const { promise, resolve } = createDeferred<void>();
-        hangs.set(partition, promise);
-        return { index: partition.index, repair: resolve };
-      };
-      return { client, working, hangOne };
+      return { client, working };
     }
 
     type Worker = Awaited<ReturnType<typeof join>>;
@@ -93,18 +81,5 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.9.0', 'current
     expect(await untilShares([b, c, d], [4, 4, 4])).toHaveLength(3);
     await c.client.close();
     expect(await untilShares([b, d], [6, 6])).toHaveLength(4);
-  });
-
-  it.each(PAIRS)('a stall moves a partition from a %s worker to a %s worker for a probation', async (from, to) => {
-    const { join, untilShares } = createSet();
-    const workers = [await join(from), await join(to)] as const;
-    await untilShares(workers, [6, 6]);
-    const { index, repair } = workers[0].hangOne();
-    expect(await untilShares(workers, [5, 7])).toEqual([index]);
-    const movedAt = performance.now();
-    repair();
-    expect(await untilShares(workers, [6, 6])).toHaveLength(1);
-    // The probation has begun just before the move. Without it, the shares are even within a few seconds.
-    expect(performance.now() - movedAt).toBeGreaterThan(15_000);
   });
 });

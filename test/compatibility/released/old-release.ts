@@ -1,10 +1,9 @@
 /**
- * Extracts and builds earlier releases from this repository's Git history. Builds are cached in the user's cache directory,
+ * Extracts and builds the previous release from this repository's Git history. Builds are cached in the user's cache directory,
  * outside the checkout, so that tools that scan the checkout do not find a second project.
  */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -19,38 +18,27 @@ const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../../..');
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate-released');
 
-/** The commit of every release, oldest first. docs/operations/upgrades.md has their version numbers. */
-export const RELEASES = [
-  'ab26b6b',
-  'febb792a',
-  '66fa5c96',
-  '4933b45a',
-  'bbed14d6',
-  '260883ee',
-  '1e92becd',
-  '35c4e74e',
-  '7f2a11ac',
-  '285f7154',
-] as const;
+/** The commit of 0.10.0, whose members and clients run beside this build. */
 export const PREVIOUS_RELEASE = '1df4142c';
-export type Release = (typeof RELEASES)[number];
+/** The commit of 0.9.0, the newest release whose members this build refuses. */
+export const REFUSED_RELEASE = '285f7154';
+type Release = typeof PREVIOUS_RELEASE | typeof REFUSED_RELEASE;
 
-/** Returns whether this clone has the commits of all releases, for `describe.runIf`. */
+/** Returns whether this clone has the commits of both releases, for `describe.runIf`. */
 export function needsHistory(): boolean {
-  const isPresent = (commit: Release): boolean =>
-    spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repository }).status === 0;
-  return needsInstalled('the full Git history (git fetch --unshallow)', RELEASES.every(isPresent));
+  const { status } = spawnSync('git', ['cat-file', '-e', `${REFUSED_RELEASE}^{commit}`], { cwd: repository });
+  return needsInstalled('the full Git history (git fetch --unshallow)', status === 0);
 }
 
-/** Returns a folder with the tracked files of a release. Tests share the folder, so they must not write to it. */
-export async function releaseSources(commit: Release): Promise<string> {
-  const place = join(cache, `${commit}-sources`);
-  await cacheFolder(place, (folder) => checkOut(commit, folder));
+/** Returns a folder with the tracked files of the previous release. Tests share it, so they must not write to it. */
+export async function releaseSources(): Promise<string> {
+  const place = join(cache, `${PREVIOUS_RELEASE}-sources`);
+  await cacheFolder(place, (folder) => checkOut(PREVIOUS_RELEASE, folder));
   return place;
 }
 
 /** Builds the release if it is not cached, and returns the path of its `main.js`. */
-export async function buildRelease(commit: Release | typeof PREVIOUS_RELEASE): Promise<string> {
+export async function buildRelease(commit: Release): Promise<string> {
   // Native modules are specific to one Node.js ABI version.
   const place = join(cache, `${commit}-node${process.versions.modules}`);
   await cacheFolder(place, async (folder) => {
@@ -64,31 +52,28 @@ export async function buildRelease(commit: Release | typeof PREVIOUS_RELEASE): P
   return join(place, 'server/dist/main.js');
 }
 
-/** Builds and imports the SDK of a release. It is typed as the current SDK, which has everything that a release had. */
-export async function releasedSdk(commit: Release): Promise<typeof Sdk> {
-  const client = resolve(await buildRelease(commit), '../../../client');
+/** Builds and imports the SDK of the previous release. It is typed as the current SDK. */
+export async function releasedSdk(): Promise<typeof Sdk> {
+  const client = resolve(await buildRelease(PREVIOUS_RELEASE), '../../../client');
   await cacheFolder(join(client, 'dist'), async (folder) => {
     const compile = (project: string, outDir: string): Promise<unknown> => {
       const output = ['--outDir', outDir, '--tsBuildInfoFile', join(outDir, '.tsbuildinfo')];
       return run(join(repository, 'node_modules/.bin/tsc'), ['-p', project, '--noCheck', ...output]);
     };
-    const common = join(client, '../common/tsconfig.client.json');
-    if (existsSync(common)) {
-      await compile(common, join(folder, 'common'));
-      // Under Vitest's condition `quorate-source`, the release's own mapping leads to a workspace that is not installed.
-      await writeFile(
-        join(folder, 'package.json'),
-        JSON.stringify({ type: 'module', imports: { '#common/*': './common/*' } }),
-      );
-    }
+    await compile(join(client, '../common/tsconfig.client.json'), join(folder, 'common'));
+    // Under Vitest's condition `quorate-source`, the release's own mapping leads to a workspace that is not installed.
+    await writeFile(
+      join(folder, 'package.json'),
+      JSON.stringify({ type: 'module', imports: { '#common/*': './common/*' } }),
+    );
     await compile(client, folder);
   });
   return (await import(join(client, 'dist/index.js'))) as typeof Sdk;
 }
 
-/** Bundles a source file of a release from 0.9.0 on, such as `ctl/main.ts`, and returns the path of the bundle. */
-export async function releasedBundle(commit: Release, file: string): Promise<string> {
-  const root = resolve(await buildRelease(commit), '../../..');
+/** Bundles a source file of the previous release, such as `ctl/main.ts`, and returns the path of the bundle. */
+export async function releasedBundle(file: string): Promise<string> {
+  const root = resolve(await buildRelease(PREVIOUS_RELEASE), '../../..');
   // The programs read their version from `../package.json`.
   const place = join(root, dirname(file), `${basename(file, '.ts')}-bundle`);
   // The release has installed only its server's workspaces.
@@ -116,7 +101,7 @@ export async function releasedBundle(commit: Release, file: string): Promise<str
   return join(place, 'bundle.js');
 }
 
-async function checkOut(commit: string, folder: string): Promise<void> {
+async function checkOut(commit: Release, folder: string): Promise<void> {
   const archive = spawn('git', ['archive', commit], { cwd: repository, stdio: ['ignore', 'pipe', 'inherit'] });
   const tar = spawn('tar', ['-x', '-C', folder], { stdio: [archive.stdout, 'inherit', 'inherit'] });
   const [[archived], [unpacked]] = await Promise.all([once(archive, 'exit'), once(tar, 'exit')]);

@@ -1,7 +1,4 @@
-/**
- * Tests compatibility with each release's recorded data directories and sample program. The current server must open
- * the data, return the same responses as that release, and serve the program.
- */
+/** The current build opens the data directories and backups of every release, and reads the state of their recipes. */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -25,18 +22,16 @@ import { freePort } from '../../harness/ports.js';
 import type { RunningProcess } from '../../harness/process.js';
 import { needsRocksdb } from '../../harness/rocksdb.js';
 import { isGate } from '../../harness/seed.js';
-import { RELEASES } from './old-release.js';
-import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './released-data.js';
+import { checkSample, recordedStore, releasedFile, RELEASES, unpackMembers } from './released-data.js';
 import { StoreView } from './store-view.js';
 
 const run = promisify(execFile);
 const timeoutMs = 180_000;
 const hasRocksdb = needsRocksdb();
-/** The data archives. The released program first reads the archived data, then runs from scratch in each of `modes`. */
 const stores = [
-  { archive: 'one-rocksdb', members: 1, modes: ['write', 'read'] },
-  { archive: 'one-classic', members: 1, modes: [] },
-  { archive: 'three-rocksdb', members: 3, modes: ['both'] },
+  { archive: 'one-rocksdb', members: 1 },
+  { archive: 'one-classic', members: 1 },
+  { archive: 'three-rocksdb', members: 3 },
 ] as const;
 
 let root = '';
@@ -52,6 +47,8 @@ afterEach(async () => {
   await rm(root, { recursive: true });
 });
 
+const endpointsOf = (specs: readonly MemberSpec[]): string[] => specs.map(({ endpoint }) => endpoint);
+
 /** Starts a member, and retries while its port is taken: the data fixes the peer ports, so parallel runs collide. */
 async function start(spec: MemberSpec, isServing = untilServing): Promise<RunningProcess> {
   return until(`the peer port of ${spec.name}`, timeoutMs, async () => {
@@ -65,13 +62,13 @@ async function start(spec: MemberSpec, isServing = untilServing): Promise<Runnin
   });
 }
 
-describe.runIf(requirePeer('quorate'))('a data directory written by the old release ab26b6b', () => {
+describe.runIf(requirePeer('quorate'))('a data directory of the first release', () => {
   it.for(stores)(
-    'opens with all data and serves a client of that release (fixture: $archive)',
+    '$archive opens with all keys, leases and locks',
     { timeout: timeoutMs },
-    async ({ archive, members, modes }, { skip }) => {
+    async ({ archive, members }, { skip }) => {
       skip(archive.endsWith('rocksdb') && !hasRocksdb);
-      const specs = await unpackMembers(archive, members, root);
+      const specs = await unpackMembers(archive, members, root, 'ab26b6b');
       await Promise.all(specs.map((spec) => start(spec)));
       const expected = await recordedStore(archive);
       const keysOnLease = expected.keys.filter(({ lease }) => lease !== '0');
@@ -91,25 +88,19 @@ describe.runIf(requirePeer('quorate'))('a data directory written by the old rele
         expect(semaphore).toEqual({ name: 'left/semaphore/pool', granted: [permits], waiting: [] });
         view.close();
       }
-      const endpoints = specs.map(({ endpoint }) => endpoint);
+      const endpoints = endpointsOf(specs);
       await passTheLockOn(endpoints[0] ?? '');
-      expect(await runReleasedProgram(endpoints, 'read')).toBe('released program: read, live as promised');
-      const client = await connect(endpoints);
-      await client.kv.delete({ prefix: 'released/' });
-      await client.close();
-      for (const mode of modes) expect(await runReleasedProgram(endpoints, mode)).toContain('as promised');
+      await checkSample('ab26b6b', endpoints, 'read');
     },
   );
 });
 
 describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
-  'compatibility with release %s',
+  'the samples of release %s',
   { timeout: timeoutMs },
   (release) => {
     // The gate runs every case only for the last release, so that its running time grows little with each release.
     const isAbridged = isGate && release !== RELEASES.at(-1);
-    // Most of the mode `read` of 0.9.0 does not depend on the stored data, so the gate runs that mode only once.
-    const repeatedRead = isGate && release === '285f7154' ? 'recovered' : 'read';
     // A release that changed no format has only one sample of a single member.
     const backedUp = existsSync(releasedFile(release, 'one-classic.tgz')) ? 'one-classic' : 'one-rocksdb';
 
@@ -140,11 +131,6 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       return content;
     }
 
-    async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read' | 'recovered'): Promise<void> {
-      const endpoints = specs.map(({ endpoint }) => endpoint);
-      expect(await runReleasedProgram(endpoints, mode, release)).toContain(`program of ${release}: ${mode} holds`);
-    }
-
     const archives = [
       { archive: 'one-rocksdb', members: 1 },
       ...(backedUp === 'one-classic' ? [{ archive: 'one-classic', members: 1 }] : []),
@@ -153,13 +139,13 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
     const [cheapest] = archives.filter(({ archive }) => hasRocksdb || !archive.endsWith('rocksdb'));
 
     it.for(archives.filter((one) => !isAbridged || one === cheapest))(
-      "the data directory $archive opens with all data, and that release's client program reads it",
+      'the data directory $archive opens with all data, and the state of its recipes is readable',
       async ({ archive, members }, { skip }) => {
         skip(archive.endsWith('rocksdb') && !hasRocksdb);
         const specs = await unpackMembers(archive, members, root, release);
         await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
         for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
-        await runProgram(specs, archive === cheapest?.archive ? 'read' : repeatedRead);
+        await checkSample(release, endpointsOf(specs), 'read');
       },
     );
 
@@ -194,7 +180,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
 
     if (isAbridged) return;
     const backups = ['backup.db.gz', 'memory-backup.db.gz'].filter((name) => existsSync(releasedFile(release, name)));
-    it.for(isGate ? backups.slice(0, 1) : backups)('%s restores with all keys and users', async (backup) => {
+    it.for(backups)('%s restores with all keys and users', async (backup) => {
       const specs = await planMembers(1, root);
       for (const spec of specs) {
         const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
@@ -204,21 +190,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         expect(content).toMatchObject({ keys, kvsSha256 });
         expect(content.revision).toBeGreaterThanOrEqual(revision);
       }
-      const hasRecoveredMode = RELEASES.indexOf(release) >= RELEASES.indexOf('7f2a11ac');
-      await runProgram(specs, hasRecoveredMode ? 'recovered' : 'read');
-    });
-
-    it("that release's client program writes to a new cluster and reads the data back", async () => {
-      const specs = await planMembers(1, root);
-      await Promise.all(specs.map((spec) => start(spec)));
-      await runProgram(specs, 'write');
-      if (release === '35c4e74e') {
-        // The reader accepts only a history that is compacted, or 20 s older than the member's process.
-        const [spec] = specs as [MemberSpec];
-        const flags = [`--endpoints=${spec.endpoint}`, '--dial-timeout=60s', '--command-timeout=60s'];
-        await run('etcdctl', [...flags, 'compact', String((await contentOf(spec)).revision)]);
-      }
-      await runProgram(specs, repeatedRead);
+      await checkSample(release, endpointsOf(specs), 'recovered');
     });
   },
 );
@@ -235,13 +207,13 @@ describe.runIf(requirePeer('quorate') && !isGate)('the cluster of release 285f71
   const unpack = async () =>
     (await unpackMembers('three-classic', 3, root, '285f7154')) as [MemberSpec, MemberSpec, MemberSpec];
 
-  it("serves that release's program after --force-new-cluster", async () => {
+  it('keeps the state of its recipes after --force-new-cluster', async () => {
     const [first] = await unpack();
     const spec = { ...first, peerListenUrl: `http://127.0.0.1:${await freePort()}` };
     const forced = await startMember('quorate', spec, ['--force-new-cluster']);
     started.push(forced);
     await untilServing(forced, spec.endpoint);
-    expect(await runReleasedProgram([spec.endpoint], 'recovered', '285f7154')).toContain('recovered holds');
+    await checkSample('285f7154', [spec.endpoint], 'recovered');
   });
 
   it('is reported as data-left-behind when a member returns beside a new cluster', async () => {

@@ -6,18 +6,20 @@ import { execFile } from 'node:child_process';
 import { mkdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { expect } from 'vitest';
 import type { MemberSpec } from '../../harness/etcd.js';
 import { freePort } from '../../harness/ports.js';
-import type { Release } from './old-release.js';
 
 const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../../..');
+
+export type Release = keyof typeof PEER_PORTS;
 
 export const releasedFile = (release: Release, name: string): string =>
   join(repository, 'test/testdata/released', release, name);
 
 /** The base peer port of each release's data. The ports are fixed, because member IDs are derived from peer URLs. */
-const PEER_PORTS: Readonly<Record<Release, number>> = {
+const PEER_PORTS = {
   ab26b6b: 26_310,
   febb792a: 31_310,
   '66fa5c96': 31_410,
@@ -28,14 +30,18 @@ const PEER_PORTS: Readonly<Record<Release, number>> = {
   '35c4e74e': 31_910,
   '7f2a11ac': 32_010,
   '285f7154': 32_110,
+  '1df4142c': 32_210,
 };
+
+/** The commit of every release, oldest first. */
+export const RELEASES = Object.keys(PEER_PORTS) as readonly Release[];
 
 /** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */
 export async function unpackMembers(
   archive: string,
   count: number,
   root: string,
-  release: Release = 'ab26b6b',
+  release: Release,
 ): Promise<readonly MemberSpec[]> {
   const peerUrl = (number: number): string => `http://127.0.0.1:${PEER_PORTS[release] + number}`;
   await mkdir(root, { recursive: true });
@@ -100,24 +106,13 @@ export async function recordedStore(archive: string): Promise<RecordedStore> {
   };
 }
 
-/** The releases whose program keeps its lock after it has printed its line in the mode `write`, and never exits. */
-const ENDLESS_WRITERS: readonly Release[] = ['35c4e74e', '7f2a11ac'];
-
-/** Runs a release's sample program, unchanged, with the current client. Returns the line that it prints. */
-export async function runReleasedProgram(
+/** Runs the program that checks a release's samples with the current SDK. Rejects if a check fails. */
+export async function checkSample(
+  release: Release,
   endpoints: readonly string[],
-  mode: 'write' | 'read' | 'both' | 'recovered' | 'fence',
-  release: Release = 'ab26b6b',
-): Promise<string> {
-  const running = run(process.execPath, [releasedFile(release, 'program.mjs'), endpoints.join(','), mode], {
-    cwd: repository,
-  });
-  if (mode === 'write' && ENDLESS_WRITERS.includes(release)) {
-    running.child.stdout?.once('data', () => running.child.kill('SIGKILL'));
-  }
-  const { stdout } = await running.catch((error: { stdout: string }) => {
-    if (running.child.killed) return error;
-    throw error;
-  });
-  return stdout.trim();
+  mode: 'read' | 'recovered' | 'fence',
+): Promise<void> {
+  const args = [releasedFile(release, 'program.mjs'), endpoints.join(','), mode];
+  const { stdout } = await run(process.execPath, args, { cwd: repository });
+  expect(stdout.trim()).toBe(`program of ${release}: ${mode} holds`);
 }

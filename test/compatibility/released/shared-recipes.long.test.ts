@@ -1,13 +1,12 @@
-/** A client of 0.2.0 and a current one share recipes, while the members are upgraded from 0.2.0 one at a time. */
+/** A client of the previous release and a current one share recipes, while the members are upgraded one at a time. */
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { type Client, connect, type Job, type Partition, put } from '../../../client/index.js';
+import { type Client, connect, type Job, type Partition } from '../../../client/index.js';
 import { withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer } from '../../harness/etcd.js';
-import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
+import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old-release.js';
 
-const RELEASE = '66fa5c96';
 const PATIENT = { timeout: 60_000 };
 const WORKER = { ttl: 60_000 };
 const ignore = (): void => undefined;
@@ -81,54 +80,37 @@ async function checkLimiter(clients: readonly Client[], name: string): Promise<v
   expect(granted).toEqual(Array.from({ length: 20 }, (_, at) => at < 10));
 }
 
-describe.runIf(requirePeer('quorate') && needsHistory())('a client of 0.2.0 and a current client', () => {
-  it.each(['0.2.0', 'current'])(
-    'share a queue, a limiter and a partition set on old, mixed and new members (oldest consumer: %s)',
-    { timeout: 600_000 },
-    async (oldest) => {
-      const sdk = await releasedSdk(RELEASE);
-      await withCluster({ program: 'quorate', main: await buildRelease(RELEASE) }, async (cluster) => {
-        const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-        const released = await sdk.connect(endpoints, OPTIONS);
-        const current = await connect(endpoints, OPTIONS);
-        const clients = oldest === 'current' ? [current, released] : [released, current];
-        try {
-          const checks = [await shareQueue(clients), sharePartitions(clients)];
-          const checkAll = async (stage: string): Promise<void> => {
-            for (const check of checks) await check();
-            await checkLimiter(clients, stage);
-          };
-          await checkAll('old');
-          for (const member of cluster.members) {
-            await member.stop();
-            await member.start(quorateMain);
-            await cluster.untilSettled();
-            await checkAll(member.spec.name);
+describe.runIf(requirePeer('quorate') && needsHistory())(
+  'a client of the previous release and a current client',
+  () => {
+    it.each(['previous', 'current'])(
+      'share a queue, a limiter and a partition set on old, mixed and new members (oldest consumer: %s)',
+      { timeout: 600_000 },
+      async (oldest) => {
+        const sdk = await releasedSdk();
+        await withCluster({ program: 'quorate', main: await buildRelease(PREVIOUS_RELEASE) }, async (cluster) => {
+          const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
+          const released = await sdk.connect(endpoints, OPTIONS);
+          const current = await connect(endpoints, OPTIONS);
+          const clients = oldest === 'current' ? [current, released] : [released, current];
+          try {
+            const checks = [await shareQueue(clients), sharePartitions(clients)];
+            const checkAll = async (stage: string): Promise<void> => {
+              for (const check of checks) await check();
+              await checkLimiter(clients, stage);
+            };
+            await checkAll('old');
+            for (const member of cluster.members) {
+              await member.stop();
+              await member.start(quorateMain);
+              await cluster.untilSettled();
+              await checkAll(member.spec.name);
+            }
+          } finally {
+            await Promise.all(clients.map((client) => client.close()));
           }
-          // A release in a transaction raises the feature level, if the recipes have not done so.
-          const fresh = await connect(endpoints, OPTIONS);
-          await fresh.mutex('m').run((lock) => fresh.txn().then(put('k', ''), lock.releaseOp()).commit());
-          await fresh.close();
-          await checkAll('new');
-        } finally {
-          await Promise.all(clients.map((client) => client.close()));
-        }
-      });
-    },
-  );
-});
-
-describe.runIf(requirePeer('quorate') && needsHistory())('members of the first release, which send no time', () => {
-  it('make a rate limiter and a delayed job reject with UNSUPPORTED', { timeout: 600_000 }, async () => {
-    await withCluster({ program: 'quorate', main: await buildRelease('ab26b6b') }, async ({ members }) => {
-      const client = await connect(members[0]?.spec.endpoint ?? '', OPTIONS);
-      try {
-        const unsupported = { code: 'UNSUPPORTED' };
-        await expect(client.rateLimiter('r', { limit: 1, window: 1_000 }).take()).rejects.toMatchObject(unsupported);
-        await expect(client.queue('q', { value: z.string() }).add('', { delay: 1 })).rejects.toMatchObject(unsupported);
-      } finally {
-        await client.close();
-      }
-    });
-  });
-});
+        });
+      },
+    );
+  },
+);

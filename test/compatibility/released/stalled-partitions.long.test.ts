@@ -1,13 +1,13 @@
-/** Runs partition workers of 0.9.0 on virtual time, beside current ones that track the failures of partitions. */
+/** Runs partition workers of the previous release beside current ones, on virtual time. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { connect } from '../../../client/index.js';
 import { startFleet } from '../../client/recipes/work-sets/fleet.js';
 import { needsHistory, releasedSdk } from './old-release.js';
 
-describe.runIf(needsHistory())('partition workers of the current SDK and of 0.9.0', () => {
+describe.runIf(needsHistory())('partition workers of the current SDK and of the previous release', () => {
   let open: typeof connect;
   beforeAll(async () => {
-    open = (await releasedSdk('285f7154')).connect;
+    open = (await releasedSdk()).connect;
   }, 600_000);
 
   it.each([4, 5, 6, 7])('share %i partitions evenly, although a failure is stored', async (count) => {
@@ -35,12 +35,11 @@ describe.runIf(needsHistory())('partition workers of the current SDK and of 0.9.
       expect([working.size, keysOf(broken), world.overlaps]).toEqual([9, [], 0]);
     });
 
-    it('restart no healthy partition beside a broken one, once the last old worker has left', async () => {
+    it('restart no healthy partition beside a broken one', async () => {
       const { world, working, join, startsIn } = await startFleet(9, { isPartitions: true, workerCount: 2 });
-      const old = await join('old', { open });
+      await join('old', { open });
       world.faultOf = (key) => key === 't2' && fault;
       await startsIn(90_000);
-      await startsIn(5_000, old.stop);
       const starts = await startsIn(300_000);
       expect([starts.filter(({ key }) => key !== 't2'), working.size]).toEqual([[], 8]);
     });
