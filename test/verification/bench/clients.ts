@@ -48,8 +48,6 @@ async function openQuorate(target: Target): Promise<BenchClient> {
   };
   const read = async (name: string): Promise<number> => Number((await client.kv.get(name))?.text() ?? 0);
   const lockOptions = { ttl: TTL_SECONDS * 1_000, timeout: LOCK_WAIT_MS };
-  /** Whether the SDK has the acquire option `read`, which a baseline may lack. */
-  let hasGrantReads: boolean | undefined;
   return {
     kv: {
       put: (key, value) => client.kv.put(key, value),
@@ -71,10 +69,9 @@ async function openQuorate(target: Target): Promise<BenchClient> {
       },
       async incrementWithFastestRead(name) {
         const mutex = client.mutex(name);
-        hasGrantReads ??= await mutex.run((lock) => 'entry' in lock, lockOptions);
-        const options = hasGrantReads ? { ...lockOptions, read: [name] } : lockOptions;
+        const options = { ...lockOptions, read: [name] };
         await mutex.run(async (lock) => {
-          const count = hasGrantReads ? Number(lock.entry(name)?.text() ?? 0) : await read(name);
+          const count = Number(lock.entry(name)?.text() ?? 0);
           await client
             .txn()
             .require(lock)

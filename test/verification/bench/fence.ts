@@ -24,8 +24,7 @@ const GUARD = `
     WHEN (NOT quorate_claimed('account/' || OLD.account)) EXECUTE FUNCTION quorate_reject();
   CREATE TRIGGER fence_new AFTER INSERT OR UPDATE ON entries FOR EACH ROW
     WHEN (NOT quorate_claimed('account/' || NEW.account)) EXECUTE FUNCTION quorate_reject()`;
-/** The only guard before 0.9.0. */
-const OLDER_GUARD = `
+const FUNCTION_GUARD = `
   CREATE TRIGGER fence AFTER UPDATE ON entries FOR EACH ROW EXECUTE FUNCTION quorate_guard('account/', 'account')`;
 
 /** The fewest transactions of each load. */
@@ -41,7 +40,7 @@ interface Load {
 const LOADS: readonly Load[] = [
   { name: 'quorate_claim', schema: 'guarded', claim: CLAIM, rows: 1 },
   { name: 'quorate_claim_shared', schema: 'guarded', claim: SHARED_CLAIM, rows: 1 },
-  { name: 'quorate_claim, quorate_guard', schema: 'older_guard', claim: CLAIM, rows: 1 },
+  { name: 'quorate_claim, quorate_guard', schema: 'function_guard', claim: CLAIM, rows: 1 },
   ...[1_000, 10_000, 100_000].map((rows) => ({ name: 'quorate_claim', schema: 'guarded', claim: CLAIM, rows })),
 ];
 
@@ -50,13 +49,13 @@ export async function runFence({ seconds, rounds }: Schedule, baseline: string |
   const migrations = new Map([
     ['plain', [PLAIN_FENCES, ENTRIES]],
     ['guarded', [postgresFenceSql, ENTRIES, GUARD]],
-    ['older_guard', [postgresFenceSql, ENTRIES, OLDER_GUARD]],
+    ['function_guard', [postgresFenceSql, ENTRIES, FUNCTION_GUARD]],
   ]);
   const titles = ['load', 'rows', 'ms', 'µs per row', 'plain ms', 'rate / plain'];
   const references = [{ schema: 'plain', claim: PLAIN_CLAIM }];
   if (baseline !== undefined) {
     const sql = await readFile(join(baseline, 'dist/fence.sql'), 'utf8');
-    migrations.set('baseline', [sql, ENTRIES, sql.includes('quorate_claimed') ? GUARD : OLDER_GUARD]);
+    migrations.set('baseline', [sql, ENTRIES, GUARD]);
     titles.push('baseline ms', 'rate / baseline');
     references.push({ schema: 'baseline', claim: CLAIM });
   }

@@ -27,7 +27,7 @@ export async function compareUnawaitedReleases(
   try {
     for (const variants of clusters.map(variantsOf)) {
       for (const contender of variants) {
-        // A baseline may lack the option.
+        // A baseline is compared only with the default.
         const work = contender.target.program === 'quorate' && !contender.isSubject ? DEFAULT : UNAWAITED;
         const client = await ClientLoad.start(contender.target, work);
         entries.push({ ...contender, client, work });

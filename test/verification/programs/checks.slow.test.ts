@@ -6,7 +6,6 @@ import { testCluster, type TestProcess } from '../../../testing/index.js';
 import { compare } from './baseline.js';
 import { drawPlan } from './draw.js';
 import { ABORT, BLOCK, correct, planOf, STALLS } from './fixture.js';
-import { forRelease } from './options.js';
 import { CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan } from './plan.js';
 import type { Product } from './product.js';
 import { type Result, runPlan } from './run.js';
@@ -233,12 +232,6 @@ describe('a comparison with a baseline', () => {
     const runsThreeTimes = productWith(around((call) => call().then(call).then(call)));
     const result = await compare(runsThreeTimes, productWith(failsAfterWork), planOf('queue', {}, { attempts: 1 }));
     expect(checksOf(result)).toContain('worse-repeated-work');
-  });
-
-  it('omits what the baseline lacks', () => {
-    const plan = planOf('campaign', { step: 'whenHeld' }, { ttl: 3_000, outageGrace: 10_000 });
-    expect(forRelease(plan, '0.6.0')).toEqual(planOf('acquire', { step: 'get' }, { ttl: 3_000 }));
-    expect(forRelease(plan, '0.10.0')).toEqual(plan);
   });
 });
 

@@ -1,6 +1,6 @@
 /** The parts of hand-written plans, and the product without deliberate bugs. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { isLockLost, isQuorateError, put, reportProgress, workSet } from '../../../client/index.js';
+import { isLockLost, isQuorateError, put, reportProgress, whenHeld, workSet } from '../../../client/index.js';
 import { fenced } from '../../../client/integrations/fence/index.js';
 import { testCluster } from '../../../testing/index.js';
 import type { Behavior, Fault, Options, Plan, Recipe } from './plan.js';
@@ -14,6 +14,7 @@ export const correct: Product = {
   isQuorateError,
   put,
   reportProgress,
+  whenHeld,
   workSet,
   LeaseDefinition,
 };

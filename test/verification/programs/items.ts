@@ -21,7 +21,6 @@ const NUMBER: StandardSchema<unknown, number> = {
 };
 
 export function workSetOf({ product }: World, client: Client, { name, options }: Service): WorkSet<number> {
-  if (product.workSet === undefined) throw new Error(`release ${product.version} has no work sets`);
   return product.workSet(client, name, { prefix: PREFIX, value: NUMBER, rebalanceDelay: options.rebalanceDelay ?? 0 });
 }
 

@@ -9,7 +9,6 @@ import { drawPlan as drawFindingsPlan } from './findings/draw.js';
 import type { Plan as FindingsPlan } from './findings/plan.js';
 import { runPlan as runFindingsPlan } from './findings/run.js';
 import { shrink as shrinkFindingsPlan } from './findings/shrink.js';
-import { forRelease } from './options.js';
 import type { Plan } from './plan.js';
 import { loadProduct } from './product.js';
 import { type Result, runPlan } from './run.js';
@@ -19,8 +18,6 @@ import type { Finding } from './world.js';
 /** A kind of program, with its own plans and checks. */
 interface Family<Shape> {
   readonly draw: (seed: number) => Shape;
-  /** Removes the parts that a checkout lacks. */
-  readonly adapt?: (plan: Shape) => Shape;
   readonly run: (plan: Shape) => Promise<Result>;
   readonly shrink: (plan: Shape, finding: Finding, run: Runner<Shape>) => Promise<Shape>;
 }
@@ -56,7 +53,6 @@ async function contractFamily(): Promise<Family<Plan>> {
   const baseline = flags.baseline === undefined ? undefined : await loadProduct(flags.baseline);
   return {
     draw: drawPlan,
-    adapt: (plan) => forRelease(forRelease(plan, product.version), (baseline ?? product).version),
     run: (plan) => (baseline === undefined ? runPlan(product, plan) : compare(product, baseline, plan)),
     shrink,
   };
@@ -65,23 +61,13 @@ async function contractFamily(): Promise<Family<Plan>> {
 async function findingsFamily(): Promise<Family<FindingsPlan>> {
   if (flags.baseline !== undefined) throw new Error('--findings has no --baseline: use --checkout');
   const product = await loadCheckedProduct(checkout);
-  // Release 0.9.0 has no work sets, and rejects `outageGrace` beside `releaseOnDisconnect`.
-  const forOldRelease = (services: FindingsPlan['services']): FindingsPlan['services'] =>
-    services.flatMap(({ options: { outageGrace, ...options }, ...service }) => {
-      if (service.recipe === 'workSet') return [];
-      const hasGrace = outageGrace !== undefined && options.releaseOnDisconnect !== true;
-      return { ...service, options: hasGrace ? { ...options, outageGrace } : options };
-    });
-  const adapt = (plan: FindingsPlan): FindingsPlan =>
-    product.workSet === undefined ? { ...plan, services: forOldRelease(plan.services) } : plan;
-  return { draw: drawFindingsPlan, adapt, run: (plan) => runFindingsPlan(product, plan), shrink: shrinkFindingsPlan };
+  return { draw: drawFindingsPlan, run: (plan) => runFindingsPlan(product, plan), shrink: shrinkFindingsPlan };
 }
 
 async function search<Shape extends Plan | FindingsPlan>(family: Family<Shape>): Promise<void> {
   let [done, failed, callbacks] = [0, 0, 0];
   for (; done < seeds && Date.now() < deadline; done += 1) {
-    const whole: Shape = flags.plan === undefined ? family.draw(first + done) : JSON.parse(planText(flags.plan));
-    const plan = family.adapt?.(whole) ?? whole;
+    const plan: Shape = flags.plan === undefined ? family.draw(first + done) : JSON.parse(planText(flags.plan));
     const result = await family.run(plan);
     callbacks += result.callbacks;
     if (result.findings.length > 0) failed += 1;

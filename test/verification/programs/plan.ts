@@ -1,6 +1,6 @@
 /** A generated program as plain JSON. All times are virtual milliseconds. */
 
-export const LOCK_RUNS = ['request', 'mutex', 'cached', 'multi', 'rw', 'semaphore'] as const;
+export const LOCK_RUNS = ['request', 'mutex', 'cached', 'multi', 'weighted', 'semaphore'] as const;
 /** These calls return a lock, so the program runs the callback itself. */
 export const HANDLES = ['acquire', 'campaign'] as const;
 export const WORKERS = ['queue', 'feed', 'partitions', 'workSet'] as const;

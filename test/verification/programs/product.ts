@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import type { isLockLost, isQuorateError, put, workSet } from '../../../client/index.js';
+import type { isLockLost, isQuorateError, put, whenHeld, workSet } from '../../../client/index.js';
 import type { fenced } from '../../../client/integrations/fence/index.js';
 import type { testCluster } from '../../../testing/index.js';
 
@@ -14,14 +14,13 @@ export interface Product {
   readonly isLockLost: typeof isLockLost;
   readonly isQuorateError: typeof isQuorateError;
   readonly put: typeof put;
-  /** Absent before 0.9.0. */
-  reportProgress?(handle: object): void;
-  /** Absent before 0.10.0. */
-  readonly workSet?: typeof workSet;
+  reportProgress(handle: object): void;
+  readonly whenHeld: typeof whenHeld;
+  readonly workSet: typeof workSet;
   readonly LeaseDefinition: typeof LeaseDefinition;
 }
 
-const MODULES = ['client/index.js', 'client/fence/index.js', 'testing/index.js', 'proto/etcd/lease.js'];
+const MODULES = ['client/index.js', 'client/integrations/fence/index.js', 'testing/index.js', 'proto/etcd/lease.js'];
 
 /** `others` are further modules, whose exports the result has too. */
 export async function loadProduct(checkout: string, others: readonly string[] = []): Promise<Product> {

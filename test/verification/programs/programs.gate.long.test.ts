@@ -5,7 +5,7 @@ import { isGate } from '../../harness/seed.js';
 import { programsStep } from '../nightly/steps.js';
 import { CHOSEN_PLANS } from './findings/chosen-plans.js';
 import { drawPlan } from './draw.js';
-import { forRelease } from './options.js';
+import { isEdit } from './plan.js';
 
 /** A seed takes about a second. */
 const SEEDS = isGate ? 20 : 80;
@@ -36,8 +36,13 @@ it.skipIf(isGate).each([
   [20405, 'a job awaits close in an outage, and the client stays open to record it'],
   [21346, 'a partition worker stops at the end of an outage'],
 ])('seed %d passes, in which %s', async (seed) => {
-  // A work set would change the timing that these seeds were recorded for.
-  expect(await programs('--plan', JSON.stringify(forRelease(drawPlan(seed), '0.9.0')))).toMatchObject({ code: 0 });
+  // A work set or `releaseOnDisconnect` would change the timing that these seeds were recorded for.
+  const plan = drawPlan(seed);
+  const services = plan.services
+    .filter(({ recipe }) => recipe !== 'workSet')
+    .map((service) => ({ ...service, options: { ...service.options, releaseOnDisconnect: undefined } }));
+  const faults = plan.faults.filter((fault) => !isEdit(fault));
+  expect(await programs('--plan', JSON.stringify({ ...plan, services, faults }))).toMatchObject({ code: 0 });
 });
 
 it('the members report exactly the failing work of the fixed seeds', async () => {

@@ -52,7 +52,8 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
       (cached ??= client.mutex(name, { keepFor: 20_000 })).run((grant) => callback(locked(grant)), options),
     multi: (callback) =>
       client.multiLock([name, `${name}-${app.slot}`]).run((grant) => callback(locked(grant)), options),
-    rw: (callback) => client.rwLock(name).run('write', (grant) => callback(locked(grant)), options),
+    weighted: (callback) =>
+      client.semaphore(name, { permits: 2 }).run((grant) => callback(locked(grant)), { ...options, weight: 2 }),
     semaphore: (callback) =>
       client.semaphore(name, { permits: 2 }).run((grant) => callback(locked(grant, grant.slots[0])), options),
     lead: (callback) => client.election(name).lead((term) => callback(owned(term, 0)), options),

@@ -8,7 +8,7 @@ const TIMER_SLACK_MS = 1;
 
 export function reportProgress(world: World, call: Call): void {
   call.progressAt = world.now;
-  world.product.reportProgress?.(call.handle);
+  world.product.reportProgress(call.handle);
 }
 
 /**

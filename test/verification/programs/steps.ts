@@ -12,7 +12,7 @@ export async function takeStep(world: World, call: Call, step: NonNullable<Behav
     case 'assertHeld':
       return owner.assertHeld();
     case 'whenHeld':
-      await owner.whenHeld();
+      await world.product.whenHeld(owner);
       return checkOwnership(world, call);
     case 'get':
       return client.kv.get(name);

@@ -54,7 +54,7 @@ async function runCallback(world: World, app: App, service: ServiceRun, handle: 
     await app.process.sleep(ms, handle.stopSignal);
     if (service.options.writes === true)
       await app.client.txn().require(handle).then(world.product.put('output', item)).commit();
-    world.product.reportProgress?.(handle);
+    world.product.reportProgress(handle);
   };
   try {
     if (failure !== undefined && service.repairedAt === undefined) {

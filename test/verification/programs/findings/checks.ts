@@ -94,8 +94,7 @@ function isAway({ now, plan }: World, service: ServiceRun): boolean {
   );
 }
 
-/** Release 0.9.0 has no `items`. */
-function checkItems(world: World, service: ServiceRun, { code, items = [] }: Partial<StuckWork>): void {
+function checkItems(world: World, service: ServiceRun, { code, items }: StuckWork): void {
   const { failing, unserved } = recipeOf(service);
   const named = items.map(({ name }) => Buffer.from(name).toString()).join();
   if (code !== unserved && named !== failing?.item) world.report(`unnamed:${code}`, service, `it names [${named}]`);

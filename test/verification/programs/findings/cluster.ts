@@ -5,7 +5,6 @@
 import type { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import type { StuckResponse, StuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
 import type { ReportRequest } from '@quorate/proto/quorate/v1/report.js';
-import type { workSet } from '../../../../client/index.js';
 import type { NodeDiagnosis } from '../../../../server/member/diagnosis/node-diagnosis.js';
 import type { RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.js';
 import type { RecipeIndex } from '../../../../server/member/recipe-index.js';
@@ -23,8 +22,6 @@ import type { MemberHost, Serving } from '../../../../testing/member-host.js';
 import { loadProduct, type Product } from '../product.js';
 
 export interface CheckedProduct extends Product {
-  /** Absent before 0.10.0. */
-  readonly workSet?: typeof workSet;
   readonly CoordinationDefinition: typeof CoordinationDefinition;
   readonly ClusterStats: typeof ClusterStats;
   readonly GrantStats: typeof GrantStats;
@@ -49,7 +46,6 @@ const MODULES = [
   'server/wiring/work-checks.js',
 ];
 
-/** Requires release 0.9.0 or later. */
 export function loadCheckedProduct(checkout: string): Promise<CheckedProduct> {
   return loadProduct(checkout, MODULES) as Promise<CheckedProduct>;
 }
@@ -128,8 +124,7 @@ function attach(
   node.onEvents(() => undefined, begin);
   times.start();
   outcomes.start();
-  // Release 0.9.0 has no work sets.
-  if (product.workSet !== undefined) workSets.start();
+  workSets.start();
 
   const handlers = new Map<string, (request: Uint8Array) => Promise<unknown>>();
   const serve = ({ fullName }: { fullName: string }, method: UnaryMethod<unknown, unknown>, handler: Handler): void => {

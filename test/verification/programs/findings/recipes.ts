@@ -72,8 +72,8 @@ export const RECIPES: Readonly<Record<string, Recipe>> = {
     options: { ...BOUND_LEASE, ...WATCHED, rebalanceDelay: [15_000, 90_000] },
     serve: async ({ world, app, service: { name, options }, work }) => {
       const { writes: _writes, rebalanceDelay = 0, ...own } = options;
-      const set = world.product.workSet?.(app.client, name, { prefix: `${name}/`, value: z.number(), rebalanceDelay });
-      await set?.run((item) => item.key === PASSING_ITEM || work(item, item.key), own);
+      const set = world.product.workSet(app.client, name, { prefix: `${name}/`, value: z.number(), rebalanceDelay });
+      await set.run((item) => item.key === PASSING_ITEM || work(item, item.key), own);
     },
     produce: async ({ kv }, { name }, id) => {
       if (id === '0') await Promise.all(ITEMS.map((key) => kv.put(`${name}/${key}`, '1')));
