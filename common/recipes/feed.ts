@@ -10,7 +10,7 @@ export interface CursorRecord {
   readonly prefix: string;
   /** The revision of a batch whose `batch.commit` operations wait for the sink's commit. */
   readonly pending?: number | undefined;
-  /** The hexadecimal ID of the cluster that issued `revision`. Consumers before release 0.8.0 omit it. */
+  /** The hexadecimal ID of the cluster that issued `revision`. Stored cursors can lack this field. */
   readonly cluster?: string | undefined;
 }
 

@@ -12,7 +12,7 @@ export interface StoredJob {
   readonly failures: number;
   /** The attempts whose consumer died or lost its lease. */
   readonly losses: number;
-  /** The IDs of the consumers on which the job has failed. Clients of 0.2.0 drop this field and the next three. */
+  /** The IDs of the consumers on which the job has failed. */
   readonly failedOn?: readonly string[] | undefined;
   /** The IDs of the consumers that could not decode the job. */
   readonly rejectedBy?: readonly string[] | undefined;
@@ -20,7 +20,7 @@ export interface StoredJob {
   readonly deferrals?: number | undefined;
   /** The sum of the delays that began when every consumer had rejected the job. An outage adds nothing to it. */
   readonly unreadableMs?: number | undefined;
-  /** The errors after a stop or in an outage that have used no attempt. Clients before 0.7.0 drop this field. */
+  /** The errors after a stop or in an outage that have used no attempt. */
   readonly stopErrors?: number | undefined;
   /** Set in a dead letter, and for a stored value that is not a job. */
   readonly error?: string | undefined;
@@ -29,7 +29,7 @@ export interface StoredJob {
 
 /** The value of `consumers/LEASE`. */
 export interface ConsumerRecord {
-  /** The first lease of the consumer. Clients of 0.2.0 store none. */
+  /** The first lease of the consumer. Stored records can lack this field. */
   readonly id?: string | undefined;
   /** The name of the consumer's client. */
   readonly name: string | undefined;

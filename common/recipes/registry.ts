@@ -24,7 +24,7 @@ export interface Ownership {
 
 /** The most bytes of an address and its metadata. Every observer holds a copy. */
 export const RECORD_BYTES_MAX = 16 * 1024;
-/** The TTL of an instance whose record has none: it uses the default, or a release before 0.7.0. */
+/** The TTL of an instance whose record has none. */
 const TTL_MS = 10_000;
 const STATES: readonly InstanceState[] = ['ready', 'failing', 'draining'];
 

@@ -28,14 +28,13 @@ export interface RunRecord {
   /** The attempt number, starting at 1. */
   readonly attempt: number;
   /**
-   * Set if the instance returned the run without starting it: the attempt that is still to start. Clients before 0.4.0
-   * ignore this field, and take over a `running` record as if its instance had died. They count an attempt for the first
-   * such run, so `attempt` is one lower in that record.
+   * Set if the instance returned the run without starting it: the attempt that is still to start. It replaces
+   * `attempt`, which can be one lower in such a record.
    */
   readonly pending?: number;
   /** The name of the instance that claimed the run, for display. */
   readonly by: string;
-  /** When that instance joined the schedule, in epoch milliseconds. Clients before 0.10.0 omit it. */
+  /** When that instance joined the schedule, in epoch milliseconds. Stored records can lack this field. */
   readonly joinedAt?: number;
   /** The `expectedDuration` of that instance. */
   readonly expectedMs?: number | undefined;

@@ -23,16 +23,13 @@ export interface WorkerRecord {
   readonly prefix?: string | undefined;
   /** Where the application reaches the worker of a work set. */
   readonly address?: string | undefined;
-  /** The last stable number of workers, or 0 in a new set. Absent without `rebalanceDelay`, and in 0.2.0. */
+  /** The last stable number of workers, or 0 in a new set. Absent without `rebalanceDelay`. */
   readonly expected?: number | undefined;
   /** Set while the worker recovers from a lost lease. In the oldest worker, it reserves the free items. */
   readonly returning?: true | undefined;
-  /** Announces that the worker obeys `failures/`, `quota` and `hung`. These apply only while all workers do. */
+  /** Every worker writes it, because a worker of 0.10.0 obeys `failures/`, `quota` and `hung` only while all records have it. */
   readonly tracksFailures?: true | undefined;
-  /**
-   * Most items have failed on this worker or, beside a worker without `tracksFailures`, any has stalled. The workers
-   * without the flag share the free items.
-   */
+  /** Most items have failed on this worker. The workers without this flag share the free items. */
   readonly stalled?: true | undefined;
   /** The number of items that a `stalled` worker may own on trial. */
   readonly quota?: number | undefined;
@@ -60,8 +57,19 @@ export interface ItemFailure {
 
 export function encodeWorker(record: WorkerRecord): string {
   const { name, count, prefix, address, expected, returning, stalled, tracksFailures, quota, hung, problem } = record;
-  const released = { name, count, expected, returning, stalled };
-  return JSON.stringify({ ...released, prefix, address, tracksFailures, quota, hung, problem });
+  return JSON.stringify({
+    name,
+    count,
+    expected,
+    returning,
+    stalled,
+    prefix,
+    address,
+    tracksFailures,
+    quota,
+    hung,
+    problem,
+  });
 }
 
 export function decodeWorker(text: string): WorkerRecord | undefined {

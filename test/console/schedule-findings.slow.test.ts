@@ -70,16 +70,10 @@ describe.runIf(requirePeer('quorate'))('run-hung', () => {
     expect(new Set(await codesEvery(30_000, 6))).toEqual(new Set(['']));
   });
 
-  it.each([0, Infinity, '60s'])('warns of an expectedDuration of %s, and ignores it', async (expectedDuration) => {
-    const warnings: string[] = [];
-    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-    const cluster = await startCluster();
-    const app = await cluster.connect('app', { logger, strictOptions: false });
-    await app.cron('sync', { ...everyTenSeconds, expectedDuration: expectedDuration as number }, () => undefined);
-    await cluster.advance(11_000);
-    const { entries } = await app.kv.list({ prefix: 'cron/sync/runs/' });
-    expect(entries.map((kv) => runFrom(kv.text())?.expectedMs)).toEqual([undefined]);
-    expect(warnings).toEqual([expect.stringContaining('the expectedDuration of a schedule must be above 0')]);
+  it.each([0, Infinity, '60s'])('rejects an expectedDuration of %s', async (expectedDuration) => {
+    const app = await (await startCluster()).connect('app', { strictOptions: false });
+    const options = { ...everyTenSeconds, expectedDuration: expectedDuration as number };
+    await expect(app.cron('sync', options, () => undefined)).rejects.toThrow('the expectedDuration of a schedule must');
   });
 });
 

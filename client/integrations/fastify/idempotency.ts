@@ -34,7 +34,7 @@ export interface IdempotencyOptions {
 }
 
 interface Fingerprints {
-  /** Depends on the order of fields. It is the only fingerprint that 0.2.0 writes and compares. */
+  /** Depends on the order of fields. Stored records can have only this fingerprint. */
   readonly fingerprint: string;
   readonly sortedFingerprint?: string;
 }
@@ -42,7 +42,7 @@ interface Fingerprints {
 /** The value under an idempotency key. It has only the fingerprints if the response could not be stored. */
 interface IdempotencyRecord extends Fingerprints {
   readonly response?: StoredResponse;
-  /** Replaces `response` if the route's hooks changed the body. 0.2.0 then sends 409 instead of applying them twice. */
+  /** Replaces `response` if the route's hooks changed the body. */
   readonly rewritten?: StoredResponse;
 }
 

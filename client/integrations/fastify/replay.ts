@@ -20,7 +20,7 @@ const BODY_HEADERS: readonly string[] = [...RESULT_HEADERS, 'etag', 'vary'];
 
 /**
  * Sends a stored response. The `onSend` hooks run, because plugins use them to release what an earlier hook acquired,
- * such as a database connection. Their body is discarded, except that a record of 0.2.0 still needs the route's hooks.
+ * such as a database connection. Their body is discarded, except that a record without `final` still needs the route's hooks.
  */
 export function replay(reply: FastifyReply, stored: StoredResponse, context: ResponseContext): void {
   const response = fromRecord(stored, context);

@@ -18,11 +18,11 @@ export interface StoredResponse {
   readonly headers: HeaderValues;
   /** In base64. Absent if the response had no body. */
   readonly body?: string;
-  /** Absent in records of 0.2.0, which have the body from before the route's `onSend` hooks. */
+  /** Stored records can lack this field. They have the body from before the route's `onSend` hooks. */
   readonly final?: {
     /** The headers that were set before the handler ran, but were not sent. */
     readonly removed: readonly string[];
-    /** The stored headers that the handler did not set. Absent in records of 0.3.0. */
+    /** The stored headers that the handler did not set. Stored records can lack this field. */
     readonly fromHooks?: readonly string[];
     /** The `Accept-Encoding` header of the first request. */
     readonly accepted: string;

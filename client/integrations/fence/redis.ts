@@ -50,7 +50,7 @@ end)
 return replies`;
 
 /**
- * Checks and raises the mark that releases up to 0.5.0 store without the `keyPrefix` of `redis`. The script never creates
+ * Checks and raises a mark that the database can already have without the `keyPrefix` of `redis`. The script never creates
  * that mark, which all prefixes would share. The key is in ARGV, because an ACL that denies a key in KEYS rejects the
  * whole script. A denied key or another data type counts as no mark, but a key that resharding may have moved is an error.
  */

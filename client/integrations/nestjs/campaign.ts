@@ -13,9 +13,6 @@ import type { Job } from './find-jobs.js';
 /** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
 const RESIGNED_CHECK_MS = 1_000;
 
-/** A term of any copy of this package. The terms of earlier releases lack these methods. */
-type AnyTerm = Partial<Pick<Term, 'recordError' | 'abortAfterError'>>;
-
 /**
  * Campaigns and calls the method once per term, until `signal` aborts or the client closes. Unlike `lead` with `restart`, it never
  * rejects, and also campaigns again after `term.resign`.
@@ -45,11 +42,10 @@ export async function campaign(
       if (!term.stopSignal.aborted) await idle(term);
     } catch (error) {
       if (!isAbortError(error, term.stopSignal)) {
-        const anyTerm: AnyTerm = term;
         const staysCandidate = !isOver() && !term.isStopped;
-        anyTerm.recordError?.(error, staysCandidate);
+        term.recordError(error, staysCandidate);
         logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
-        if (staysCandidate) anyTerm.abortAfterError?.();
+        if (staysCandidate) term.abortAfterError();
       }
     }
     // Background work must stop before another instance can lead.

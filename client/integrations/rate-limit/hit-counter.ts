@@ -74,17 +74,14 @@ export class HitCounter {
 /**
  * Converts the settings of a middleware as its comparison `count > limit` does, which accepts text and fractions.
  *
- * @throws INVALID_ARGUMENT if the window is not numeric.
+ * @throws INVALID_ARGUMENT if the limit or the window is not numeric.
  */
 export function parseRule(givenLimit: unknown, givenWindow: unknown): Rule {
   const isCountOnly = typeof givenLimit === 'function';
   const limit = isCountOnly ? LIMIT_MAX : Math.floor(Number(givenLimit));
   const window = Math.ceil(Number(givenWindow));
   if (Number.isNaN(window)) throw invalid('window must be a number of milliseconds', givenWindow);
-  if (Number.isNaN(limit)) {
-    const error = invalid('the middleware allows every request, because its limit must be a number', givenLimit);
-    warnOrThrow(DEFAULT_POLICY, 'rate limit', error);
-  }
+  if (Number.isNaN(limit)) throw invalid('limit must be a number', givenLimit);
   if (window > WINDOW_MS_MAX) {
     warnOrThrow(
       DEFAULT_POLICY,
@@ -92,7 +89,7 @@ export function parseRule(givenLimit: unknown, givenWindow: unknown): Rule {
       invalid(`a rate limit window ends after ${WINDOW_MS_MAX} ms`, givenWindow),
     );
   }
-  return { limit: Number.isNaN(limit) ? Infinity : limit, window: Math.min(window, WINDOW_MS_MAX), isCountOnly };
+  return { limit, window: Math.min(window, WINDOW_MS_MAX), isCountOnly };
 }
 
 export function unsupported(feature: string): QuorateError {

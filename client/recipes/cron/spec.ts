@@ -6,7 +6,7 @@ import type { SpecTiming } from '#common/recipes/schedule-records.js';
 import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
 import { checkObject } from '../../core/argument-types.js';
 import { checkInteger } from '../../core/numbers.js';
-import { type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
+import { type NamesOf, type OptionPolicy } from '../../core/option-names.js';
 import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
@@ -113,7 +113,7 @@ export interface StoredSpec extends Spec, SpecTiming {
   readonly since: number;
   /**
    * The scheduled times that were still pending when the cron rule changed and that match both the old and the new
-   * rule, in ascending order. Older clients ignore this field.
+   * rule, in ascending order.
    */
   readonly carried: readonly number[];
 }
@@ -127,13 +127,10 @@ const RETRIES_MAX = 100;
 const RULE_LENGTH_MAX = 1_000;
 
 export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions, LocalOptionName>): LocalOptions {
-  // A wrong value is only a warning, because older releases ignore these options.
   const duration = (name: 'ttl' | 'jobTimeout' | 'expectedDuration', max: number): number | undefined => {
     const ms = options[name] ?? undefined;
     if (ms === undefined || (typeof ms === 'number' && ms > 0 && ms <= max)) return ms;
-    const detail = `the ${name} of a schedule must be above 0 and at most ${max} ms, not ${textOf(ms)}`;
-    warnOrThrow(policy, `${name} of a schedule`, invalidArgument(detail));
-    return undefined;
+    throw invalidArgument(`the ${name} of a schedule must be above 0 and at most ${max} ms, not ${textOf(ms)}`);
   };
   const ttl = duration('ttl', TTL_MS_MAX) ?? TTL_MS;
   const jobTimeout = duration('jobTimeout', Infinity) ?? Infinity;

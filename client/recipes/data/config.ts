@@ -63,26 +63,6 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   #unsaved: KeyValue | undefined;
   #isSaving = false;
 
-  /**
-   * The revision of the key's last write, valid or not, or 0 while the key is absent. Pass it to `kv.compareAndSwap`.
-   * It is always set, and optional only so that a fake can omit it.
-   */
-  declare readonly modRevision?: Revision | undefined;
-
-  static {
-    // TypeScript has no syntax for an optional getter.
-    Object.defineProperty(this.prototype, 'modRevision', {
-      configurable: true,
-      get(this: Config<unknown>): Revision {
-        return this.#current?.modRevision ?? revision(0);
-      },
-      // A program for 0.7.0 may add its own property of this name.
-      set(this: object, value: unknown) {
-        Object.defineProperty(this, 'modRevision', { value, writable: true, enumerable: true, configurable: true });
-      },
-    });
-  }
-
   /** @internal */
   constructor(deps: RecipeDeps, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
@@ -95,6 +75,11 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
     this.#codec = new TypedValues(schema, options.codec);
     this.#default = options.default;
     this.#state = { value: options.default, error: undefined };
+  }
+
+  /** The revision of the key's last write, valid or not, or 0 while the key is absent. Pass it to `kv.compareAndSwap`. */
+  get modRevision(): Revision {
+    return this.#current?.modRevision ?? revision(0);
   }
 
   /** The last valid value. */

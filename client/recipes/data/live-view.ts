@@ -5,7 +5,6 @@ import type { CallOptions } from '../../calls/caller.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { invalid } from '../../core/numbers.js';
-import { warnOrThrow } from '../../core/option-names.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
 import { reportCaught } from '../../lib/callback-observer.js';
@@ -47,11 +46,10 @@ export abstract class LiveView<Change> implements AsyncDisposable {
   /**
    * Calls `listener` for each change, after the local state shows it. Returns a function that removes the listener.
    *
-   * @throws TOO_MANY_WAITING beyond 65,536 listeners.
+   * @throws INVALID_ARGUMENT if `listener` is not a function, or TOO_MANY_WAITING beyond 65,536 listeners.
    */
   onChange(listener: (change: Change) => void): () => void {
-    if (typeof listener !== 'function')
-      warnOrThrow(this.#deps, 'listener', invalid('a listener must be a function', listener));
+    if (typeof listener !== 'function') throw invalid('a listener must be a function', listener);
     checkCapacity(`listeners of ${this.#name}`, this.#listeners.size);
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

@@ -1,9 +1,8 @@
 /** Splits numbered partitions over workers. The workers of `../sets` share them. */
 import { partitionsPrefix } from '#common/recipes/partitions.js';
 import { PARTITIONS_MAX } from '#common/recipes/sets.js';
-import { checkInteger, checkMs } from '../../core/numbers.js';
+import { checkInteger } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
-import { invalidArgument } from '../../core/quorate-error.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../runtime/worker.js';
@@ -28,18 +27,11 @@ export interface PartitionsOptions {
   readonly rebalanceDelay?: number;
   /** How many milliseconds a handover waits for the old owner's function to return. Default: 10,000. */
   readonly stopTimeout?: number;
-  /** @deprecated Use `stopTimeout`. */
-  readonly handoverTimeout?: number;
 }
 
-type Settings = Required<Omit<PartitionsOptions, 'handoverTimeout'>> & { readonly name: string };
+type Settings = Required<PartitionsOptions> & { readonly name: string };
 
-const OPTIONS: NamesOf<PartitionsOptions> = {
-  count: true,
-  rebalanceDelay: true,
-  stopTimeout: true,
-  handoverTimeout: true,
-};
+const OPTIONS: NamesOf<PartitionsOptions> = { count: true, rebalanceDelay: true, stopTimeout: true };
 
 /** A fixed number of partitions, which the running workers share evenly. */
 export class Partitions {
@@ -51,13 +43,8 @@ export class Partitions {
     checkName('the name of a partition set', name);
     checkOptions(deps, 'client.partitions', options, OPTIONS, rejectAll);
     checkInteger('count', options?.count, 1, PARTITIONS_MAX);
-    const { count, rebalanceDelay = 0, handoverTimeout, stopTimeout = handoverTimeout ?? HANDOVER_MS } = options;
+    const { count, rebalanceDelay = 0, stopTimeout = HANDOVER_MS } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
-    if (handoverTimeout !== undefined) {
-      checkMs('handoverTimeout', handoverTimeout);
-      if (handoverTimeout !== stopTimeout)
-        throw invalidArgument('handoverTimeout is an older name of stopTimeout: pass only stopTimeout');
-    }
     checkStopTimeout(stopTimeout);
     this.#deps = deps;
     this.#settings = { name, count, rebalanceDelay, stopTimeout };

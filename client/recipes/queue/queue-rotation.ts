@@ -3,11 +3,10 @@
  * always be slot 0 of the same consumer. After a job, the consumer therefore renames that key so that it sorts last
  * among the keys of slot 0.
  */
-import { decodeConsumer, formatSlot, type QueueKeys } from '#common/recipes/queue.js';
+import { formatSlot, type QueueKeys } from '#common/recipes/queue.js';
 import { cmp, del, get, type Op, put } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause } from '../../calls/waiting.js';
-import type { KeyValue } from '../../wire/key-value.js';
 import type { RangeMirror } from '../runtime/range-mirror.js';
 import type { Worker } from '../runtime/worker.js';
 import { commitUnlessFull } from './queue-routing.js';
@@ -31,7 +30,7 @@ export class QueueRotation {
   }
 
   run(consumers: RangeMirror): Promise<never> {
-    return this.#worker.repeat(this.#changes, () => this.#step([...consumers.keys.values()]));
+    return this.#worker.repeat(this.#changes, () => this.#step(consumers.keys.size));
   }
 
   onEmptied(slot: number, revision: number): void {
@@ -45,11 +44,9 @@ export class QueueRotation {
     return slots.includes(0) ? this.#renamed.map((key) => del(key)) : [];
   }
 
-  async #step(consumers: readonly KeyValue[]): Promise<void> {
+  async #step(consumerCount: number): Promise<void> {
     if (this.#emptiedAt === undefined) return;
-    // A consumer of 0.2.0 never renames its key, so it would get every job.
-    const canRotate = consumers.length > 1 && consumers.every((kv) => decodeConsumer(kv.text())?.id !== undefined);
-    if (canRotate) await this.#rename(this.#emptiedAt);
+    if (consumerCount > 1) await this.#rename(this.#emptiedAt);
     await pause(this.#worker.deps.clock, TURN_MS, this.#worker.signal);
   }
 

@@ -46,7 +46,7 @@ export interface JobOptions {
   readonly delay?: number;
   /**
    * If the queue has a job with this `id`, the new job runs after it instead of being dropped. Only the newest such job
-   * is kept, and it replaces a dead letter. Needs `id` and feature level 6, and excludes `delay`. Default: false.
+   * is kept, and it replaces a dead letter. Needs `id`, and excludes `delay`. Default: false.
    */
   readonly rerun?: boolean;
 }
@@ -138,7 +138,7 @@ export class Queue<Input, Output = Input> {
   /**
    * Adds a job, and returns its ID. `added` is false if the job was dropped because of a duplicate `id`.
    *
-   * @throws QUEUE_FULL, INVALID_VALUE, REQUEST_TOO_LARGE above 256 KiB, or UNSUPPORTED for `rerun` on older members.
+   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE above 256 KiB.
    */
   async add(
     job: Input,

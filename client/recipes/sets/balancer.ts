@@ -65,8 +65,6 @@ export class Balancer {
   decide(now: number): Decision {
     const board = this.#board;
     this.#followSeating();
-    const isBlamed = board.workers.get(this.#self)?.stalled === true;
-    if (isBlamed && !board.tracksFailures) return this.#yield(now);
     const pinMs = this.#pins.expire(now);
     const failing = this.#failingClaims();
     const planned = this.#followPlan(now);
@@ -192,19 +190,5 @@ export class Balancer {
       for (const id of list) if (this.#canRun(id) && batch.add(id).size === BATCH_OPS) return [...batch];
     }
     return [...batch];
-  }
-
-  /**
-   * The decision of a stalled worker beside workers of 0.9.0 or older. It claims only the partitions that stay free,
-   * because all workers have stalled, or because workers before 0.9.0 still count it in their shares.
-   */
-  #yield(now: number): Decision {
-    const board = this.#board;
-    const hasHealthy = board.isSuspect(this.#self);
-    const freeAt = hasHealthy ? now - OVERDUE_MS.afterDelay - this.#spec.rebalanceDelay : now;
-    const claims = this.#firstBatch(board.free.freeSince(freeAt));
-    const mayHandOver = hasHealthy && !board.free.sorted.some(this.#canRun);
-    this.#unbalancedAt = undefined;
-    return { claims, keep: mayHandOver ? this.#evenShare : Infinity, waitMs: CHECK_MS };
   }
 }

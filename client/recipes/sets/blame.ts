@@ -9,8 +9,6 @@ import type { Entry } from './set-board.js';
 
 /** The wait before a trial. Its maximum, a trial and the handovers together stay below half an hour. */
 const PROBATION_MS = { min: 30_000, max: 480_000 } as const;
-/** The wait of a worker beside workers of 0.9.0 or older, which know no trial. */
-const STALL_PROBATION_MS = { min: 30_000, max: 1_800_000 } as const;
 
 /** A worker's view of itself and the other workers. */
 export interface Standing {
@@ -29,7 +27,6 @@ export class Blame {
   /** The part of the evidence that has neither recovered nor failed on another worker yet. */
   readonly #undecided = new Set<string>();
   readonly #probation = new Probation(PROBATION_MS);
-  readonly #stallProbation = new Probation(STALL_PROBATION_MS);
   #longestMs = 0;
   #isBlamed = false;
   #isSuspect = false;
@@ -50,10 +47,6 @@ export class Blame {
     return this.#trial?.quota;
   }
 
-  hasStalledRecently(now: number): boolean {
-    return this.#stallProbation.isRunning(now);
-  }
-
   /** Call it for each lease. A worker that has lost its items would otherwise be blamed for a single failure. */
   startLease(): void {
     if (!this.#isBlamed) this.#failedHere.clear();
@@ -61,13 +54,7 @@ export class Blame {
   }
 
   /** Records a failed run. `failures` is 1 if the item was healthy until then. */
-  failed(
-    id: string,
-    run: { readonly failures: number; readonly ms: number; readonly isStall: boolean },
-    now: number,
-  ): void {
-    const { failures, ms, isStall } = run;
-    if (isStall) this.#stallProbation.start(now);
+  failed(id: string, { failures, ms }: { readonly failures: number; readonly ms: number }, now: number): void {
     if (!this.#failedHere.delete(id) && failures > 1) return;
     if (this.#failedHere.size === 0 && !this.#isBlamed) this.#longestMs = 0;
     this.#failedHere.set(id, { failures, at: now });

@@ -30,7 +30,7 @@ export function inheritExpected(
   const stored = lowestExpected(workers);
   if (stored < Infinity) return stored;
   if (remembered !== undefined) return remembered;
-  // Workers of 0.2.0 store no number. The average share of the owners gives an estimate.
+  // Workers without `rebalanceDelay` store no number. The average share of the owners gives an estimate.
   const owned = ownedCounts.reduce((sum, one) => sum + one, 0);
   return owned === 0 ? 0 : Math.round((ownedCounts.length * count) / owned);
 }
@@ -47,7 +47,7 @@ export function earlyLimits(
   // A worker whose items have failed must not fill the gap with those of a missing worker.
   const usualShare = Math.floor(healthy / lowestExpected(workers)) - failing;
   const limit = isMissingWorkers(workers) ? Math.max(1, usualShare) : healthy;
-  // A worker of 0.2.0 may wait for the whole delay, so the others leave no partitions for it.
+  // A worker that has stored no number does not claim by this rule, so the others leave no items for it.
   return (worker) => (workers.get(worker)?.expected === undefined ? 0 : limit);
 }
 

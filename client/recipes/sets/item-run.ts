@@ -216,8 +216,7 @@ export class ItemRun {
     const { failures = 0, tried = [], longestMs = 0 } = this.failure ?? {};
     const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
     const hasBackoff = spec.noun === 'item' && kind !== 'invalid';
-    const isStall = kind === 'stall';
-    const ms = faultMsOf(durationMs, this.#isRetry, isStall ? spec.progressTimeout : 0);
+    const ms = faultMsOf(durationMs, this.#isRetry, kind === 'stall' ? spec.progressTimeout : 0);
     this.#countHere(durationMs);
     this.failure = {
       kind,
@@ -229,7 +228,7 @@ export class ItemRun {
       // The first failed run may have worked for most of its duration.
       longestMs: failures > 1 ? Math.max(longestMs, ms) : ms,
     };
-    blame.failed(this.id, { failures: failures + 1, ms, isStall }, deps.clock.now());
+    blame.failed(this.id, { failures: failures + 1, ms }, deps.clock.now());
     this.#host.onChange(this.id);
   }
 

@@ -109,7 +109,7 @@ export class OwnedItems {
       if (writes.size === BATCH_OPS) break;
       const { failure: stored, exists } = this.#board.entry(id);
       const run = this.runs.get(id);
-      const known = this.#board.tracksFailures ? run?.failure : undefined;
+      const known = run?.failure;
       // The other workers remember an orphan for a while, unless they see its key again.
       if (run !== undefined && stored?.isOrphan === true) writes.set(id, known ?? stored);
       else if (run !== undefined && !isSameFailure(known, stored)) writes.set(id, known);
@@ -139,7 +139,7 @@ export class OwnedItems {
     const runs = [...this.runs.values()];
     for (const { assignment } of runs) assignment.windDown('the worker is stopping');
     const drained = new AbortController();
-    // Partitions move together, as they do from workers of earlier releases.
+    // Partitions move together, when the lease is revoked.
     if (spec.noun === 'item' && worker.stopSignal.aborted)
       releaseEarly(worker, spec.prefix, runs, drained.signal).catch((error: unknown) => {
         if (!drained.signal.aborted)

@@ -7,7 +7,7 @@ import { Probation } from './probation.js';
 const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as const;
 /**
  * How long an item stays after a stall has moved it. One stall does not prove that its former worker is broken, so the time
- * starts at `min`, and doubles with each further move. The minimum of a partition is the probation of a worker in 0.9.0.
+ * starts at `min`, and doubles with each further move.
  */
 const STALL_PIN_MS = {
   partition: { min: 30_000, max: 1_800_000 },

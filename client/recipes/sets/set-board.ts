@@ -57,8 +57,6 @@ export class SetBoard {
   workers: Workers = new Map();
   /** The record of the oldest worker, even if it does not agree. */
   oldest: WorkerRecord | undefined;
-  /** Whether all workers follow the rules for failing items. Otherwise no item counts as failing. */
-  tracksFailures = true;
   /** The last time at which an item of a backlog got an owner, or a worker changed its record. */
   activeAt = 0;
   readonly #spec: SetSpec;
@@ -161,11 +159,7 @@ export class SetBoard {
     this.oldest = all.at(-1)?.record;
     this.activeAt = now;
     this.#hasChangedWorkers = false;
-    const records = [...this.workers.values()];
-    const tracksFailures = records.every((record) => record.tracksFailures === true);
-    if (tracksFailures !== this.tracksFailures) for (const id of this.#entries.keys()) this.#changedItems.add(id);
-    this.tracksFailures = tracksFailures;
-    const hung = new Set(tracksFailures ? records.flatMap((record) => record.hung ?? []) : []);
+    const hung = new Set([...this.workers.values()].flatMap((record) => record.hung ?? []));
     for (const id of [...hung, ...this.#hung]) if (hung.has(id) !== this.#hung.has(id)) this.#changedItems.add(id);
     this.#hung = hung;
   }
@@ -174,7 +168,7 @@ export class SetBoard {
     const { prefix, noun } = this.#spec;
     const before = this.entry(id);
     const owner = keys.get(ownerKey(prefix, id));
-    const failure = this.tracksFailures ? this.#readFailure(id, keys, exists, now) : undefined;
+    const failure = this.#readFailure(id, keys, exists, now);
     if (failure?.isOrphan !== true) this.#orphans.delete(id);
     else if (!this.#orphans.has(id)) this.#orphans.set(id, now + ORPHAN_MS);
     const hasWaited = [this.free, this.freeFailing].some((items) => items.isFreeSince(id, now - BACKLOG_MS));

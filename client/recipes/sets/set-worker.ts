@@ -188,7 +188,7 @@ class SetWorker {
     const { claims, keep, waitMs } = this.#balancer.decide(deps.clock.now());
     owned.keepOnly(keep, (id) => this.#balancer.isPinned(id));
     if (await this.#writer.claim(claims)) return undefined;
-    const isWatchingBlame = blame.isSuspect || this.#isStalled || this.#hungPartitions.size > 0;
+    const isWatchingBlame = blame.isBlamed || this.#hungPartitions.size > 0;
     return Math.min(waitMs, next.waitMs, isWatchingBlame ? BLAME_CHECK_MS : Infinity);
   }
 
@@ -232,14 +232,15 @@ class SetWorker {
 
   /** Writes the worker's record if it differs from the stored one. Resolves like the methods of `SetWriter`. */
   async #storeRecord({ problem }: ItemSource, fields: Pick<WorkerRecord, 'expected' | 'returning'>): Promise<boolean> {
-    const { workers, tracksFailures } = this.#board;
+    const { workers } = this.#board;
     const { history, blame } = this.#call;
-    history.wasBlamed = this.#isStalled ? true : undefined;
+    history.wasBlamed = blame.isBlamed ? true : undefined;
     const hung = this.#hungPartitions.size > 0 ? [...this.#hungPartitions] : undefined;
     const text = encodeWorker({
       ...this.#fixedFields,
       ...fields,
-      ...(tracksFailures && { quota: blame.quota, hung }),
+      quota: blame.quota,
+      hung,
       stalled: history.wasBlamed,
       problem,
     });
@@ -249,13 +250,6 @@ class SetWorker {
 
   get #fixedFields(): WorkerRecord {
     return { name: this.#worker.deps.instance, ...this.#call.spec.fields, tracksFailures: true };
-  }
-
-  /** Workers of 0.9.0 take a stalled partition only from a worker with the flag, so every stall sets it while one runs. */
-  get #isStalled(): boolean {
-    const { blame } = this.#call;
-    if (this.#board.tracksFailures) return blame.isBlamed;
-    return this.#hungPartitions.size > 0 || blame.hasStalledRecently(this.#worker.deps.clock.now());
   }
 
   #canRun(id: string): boolean {

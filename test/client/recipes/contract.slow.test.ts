@@ -4,7 +4,7 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SUBSCRIBERS_MAX } from '../../../client/core/capacity.js';
-import { Client, QuorateError, type Required as Fence } from '../../../client/index.js';
+import { Client, type Ownership, QuorateError } from '../../../client/index.js';
 import { type TestCluster, testCluster } from '../../../testing/index.js';
 import { dataRows } from './contract/data-rows.js';
 import { lockRows } from './contract/lock-rows.js';
@@ -62,7 +62,7 @@ function observe(work: () => unknown): { isSettled: boolean; error?: QuorateErro
 
 /** Removes the lock of a callback, as an operator does. */
 function force(owner: Owner): Promise<unknown> {
-  const { name, token } = (owner as unknown as Fence).guards[0] as { name: Buffer; token: number };
+  const { name, token } = (owner as unknown as Ownership).guards[0] as { name: Buffer; token: number };
   return client.admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token) });
 }
 
@@ -292,7 +292,7 @@ describe.each(column('run'))('client.%s, which runs a callback under a lock,', (
     const { owner, stop } = await start(never, { stopTimeout: 0 });
     const write = (value: string): Promise<void> =>
       client.transact((tx) => {
-        tx.require((recipe === 'feed' ? Reflect.get(owner, 'grant') : owner) as Fence);
+        tx.require((recipe === 'feed' ? Reflect.get(owner, 'grant') : owner) as Ownership);
         tx.put('fenced', value);
       });
     await write('owner');
@@ -369,7 +369,7 @@ describe.each(column('run'))('client.%s, which runs a callback under a lock,', (
       else
         await client
           .txn()
-          .require(owner as unknown as Fence)
+          .require(owner as unknown as Ownership)
           .commit()
           .catch(noop);
     });

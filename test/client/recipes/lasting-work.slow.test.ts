@@ -187,10 +187,9 @@ describe('a schedule with jobTimeout', () => {
     expect(await client.schedules.history('c')).toMatchObject([{ state: 'running' }, { state: 'failed' }]);
   });
 
-  it('warns of an invalid value', async () => {
-    const { client, logged } = await setUp();
-    await client.cron('c', { ...OPTIONS, jobTimeout: -1 }, never);
-    expect(logged).toEqual([expect.stringMatching(/jobTimeout .*-1/)]);
+  it('rejects an invalid value', async () => {
+    const { client } = await setUp();
+    await expect(client.cron('c', { ...OPTIONS, jobTimeout: -1 }, never)).rejects.toThrow(/jobTimeout .*-1/);
   });
 });
 

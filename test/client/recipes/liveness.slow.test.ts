@@ -64,11 +64,11 @@ const LIMIT = { progressTimeout: 20_000 };
 /** The limit, and the time for which a reason must last. */
 const NOT_LIVE_MS = 52_000;
 
-async function setUp() {
+async function setUp(waitForOwnLocks = false) {
   const cluster = await startCluster();
   const logged: string[] = [];
   const log = (message: string): void => void logged.push(message);
-  const a = await cluster.connect('a', { logger: { debug() {}, info() {}, warn: log, error: log } });
+  const a = await cluster.connect('a', { logger: { debug() {}, info() {}, warn: log, error: log }, waitForOwnLocks });
   const b = await cluster.connect('b');
   const { sleep } = cluster.processOf(b);
   const start = async (recipe: Recipe, body: Body, options: object = LIMIT): Promise<void> => {
@@ -161,9 +161,9 @@ describe('a nested lock of a stalled callback', () => {
     expect(reasons()).toHaveLength(1);
   });
 
-  it('is attributed to its own caller, although the calls wait in the queue of one mutex', async () => {
-    const { a, sleep, start, staysLive } = await setUp();
-    const mutex = a.mutex('inner', { queue: true });
+  it('is attributed to its own caller, although the calls wait for one mutex', async () => {
+    const { a, sleep, start, staysLive } = await setUp(true);
+    const mutex = a.mutex('inner');
     await start(RECIPES.queue, () => mutex.run(() => sleep(1_000)).then(never));
     mutex.run(never).catch(() => undefined);
     expect(await staysLive(90_000)).toBe(true);

@@ -277,9 +277,10 @@ describe('the ttl of a schedule', () => {
     expect(await other.schedules.history('work')).toMatchObject([{ state: 'succeeded' }]);
   });
 
-  it.each([0, Infinity, '1h'])('is ignored with a warning if shared options set it to %s', async (ttl) => {
-    const { cluster } = await begin(cronWith({ ttl: ttl as number }));
-    expect(String(cluster.timeline)).toContain('the ttl of a schedule must be above 0');
+  it.each([0, Infinity, '1h'])('is rejected if it is %s', async (ttl) => {
+    const { client } = await startWithClients();
+    const registering = cronWith({ ttl: ttl as number })(client, never);
+    await expect(registering).rejects.toThrow('the ttl of a schedule must be above 0');
   });
 });
 

@@ -18,7 +18,6 @@ type Recipe = (client: Client, body: Body, options: object) => Promise<unknown>;
 const RECIPES = {
   'locks.request': (client, body, options) => client.locks.request('w', options, body),
   'mutex.run': (client, body, options) => client.mutex('w').run(body, options),
-  'rwLock.run': (client, body, options) => client.rwLock('w').run('write', body, options),
   'semaphore.run': (client, body, options) => client.semaphore('w', { permits: 1 }).run(body, options),
   once: (client, body, options) => client.once('w', body, options),
   lead: (client, body, options) => client.election('w').lead(body, { restart: true, ...options }),
@@ -354,23 +353,6 @@ describe('stalled partitions', () => {
     await join('z');
     await cluster.advance(3_000);
     expect(layout().split('').toSorted().join('')).toBe('xxyyzz');
-  });
-
-  it('claims the partitions that a worker of an older release leaves to it', async () => {
-    const { cluster, b, layout } = await startWorkers(
-      ['x'],
-      (_name, index) => index === 0,
-      {},
-      ({ signal }) => aborted(signal),
-    );
-    const lease = await b.lease.grant({ ttl: 10_000 });
-    await b.kv.put(`partitions/w/workers/${lease.id}`, JSON.stringify({ name: 'old', count: 6 }), { lease });
-    await cluster.advance(1_000);
-    for (const index of [3, 4, 5]) await b.kv.put(`partitions/w/owners/${index}`, '', { lease });
-    await cluster.advance(19_000);
-    expect(layout()).toBe('-xx---');
-    await cluster.advance(5_000);
-    expect(layout()).toBe('xxx---');
   });
 
   it('keeps a partition whose function has returned, and warns if it still reports progress', async () => {

@@ -219,10 +219,7 @@ describe('a client with strictOptions', () => {
     ],
     ['stopTimeout in mutex.acquire', () => client.mutex('m').acquire({ stopTimeout: 1 } as object)],
     ['retries in clusterCron', () => clusterCron(client, { name: 'c', timezone: 'UTC', retries: 1 } as never)],
-    [
-      'a handoverTimeout that differs from stopTimeout',
-      () => client.partitions('p', { count: 1, handoverTimeout: 1, stopTimeout: 2 }),
-    ],
+    ['an unknown option of partitions', () => client.partitions('p', { count: 1, handoverTimeout: 1 } as never)],
     [
       'txn.require without a lock',
       () =>

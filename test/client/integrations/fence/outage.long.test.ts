@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Pool } from 'pg';
 import { afterAll, beforeAll, describe, it, type TestContext } from 'vitest';
-import { connect, isQuorateError, type Term } from '../../../../client/index.js';
+import { connect, isQuorateError, type Term, whenHeld } from '../../../../client/index.js';
 import { createFences, fenced } from '../../../../client/integrations/fence/index.js';
 import { Cluster } from '../../../harness/cluster.js';
 import { FaultProxy } from '../../../harness/fault-proxy.js';
@@ -117,7 +117,7 @@ describe.skipIf(!requireDatabase('postgres')).concurrent('a leader with outageGr
     await untilMoreWrites(leader, context);
 
     await Promise.all(cluster.members.map((member) => member.start()));
-    await term.whenHeld();
+    await whenHeld(term);
     // The term must also outlast the TTL that the restarted cluster gives to every lease.
     await delay(1.5 * TTL_MS);
     await term.proclaim('still leading');
@@ -143,7 +143,7 @@ describe.skipIf(!requireDatabase('postgres')).concurrent('a leader with outageGr
     await expect.poll(() => leader.failures[0]).toBe('FENCED');
 
     for (const proxy of proxies) proxy.resume();
-    await expect(term.whenHeld()).rejects.toMatchObject({ code: 'GRANT_LOST' });
+    await expect(whenHeld(term)).rejects.toMatchObject({ code: 'GRANT_LOST' });
     await untilMoreWrites(rival, context);
     expect([leader.terms.length, rival.terms.length]).toEqual([1, 1]);
     await expectWritesOf('isolation', [leader, rival], context);

@@ -23,7 +23,7 @@ describe.skipIf(!requireDatabase('postgres'))('postgresSink', () => {
       await client.close();
       await Promise.all([member.stop(), pool.end()]);
     });
-    // These are the tables of 0.2.0, which must work without a migration.
+    // Users' databases have these tables, which must work without a migration.
     await pool.query(`
       DROP SCHEMA public CASCADE; CREATE SCHEMA public; ${CREATE_COPY};
       CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);

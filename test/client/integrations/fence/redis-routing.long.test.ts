@@ -101,7 +101,7 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis()', () => {
     });
 
     it.each(['{n}', 'untagged', '{}{n}'])('shares the fence %s with holders that ignore the prefix', async (name) => {
-      // A client without a prefix sends the same command as release 0.5.0 does with a prefix.
+      // A client without a prefix stores the unprefixed mark.
       const [released, redis] = [await open({}), await open({ keyPrefix })];
       await fencedRedis(released, claim(2, name), []);
       await expect(fencedRedis(redis, claim(1, name), [])).rejects.toMatchObject(stale);

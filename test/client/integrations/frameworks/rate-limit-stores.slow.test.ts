@@ -18,20 +18,7 @@ import { startWithClients } from '../../fixture.js';
 import { driveCluster } from './drive.js';
 
 const WINDOW = 60_000;
-const LIMITS = [
-  '2',
-  ' 2 ',
-  '0',
-  '',
-  2.5,
-  0.5,
-  -1,
-  2e9,
-  Number.MAX_SAFE_INTEGER,
-  Infinity,
-  Number.NaN,
-  null,
-] as number[];
+const LIMITS = ['2', ' 2 ', '0', '', 2.5, 0.5, -1, 2e9, Number.MAX_SAFE_INTEGER, Infinity, null] as number[];
 const WINDOWS = ['60000', 60_000.5, 400 * 86_400_000, Infinity] as number[];
 const thrice = async (send: () => Promise<string>): Promise<string[]> => [await send(), await send(), await send()];
 let cluster: TestCluster;
@@ -40,6 +27,13 @@ let other: Client;
 
 beforeEach(async () => {
   ({ cluster, client, other } = await startWithClients());
+});
+
+it.each([Number.NaN, 'many'])('the rate limit stores reject the limit %o, which would allow every request', (limit) => {
+  const express = expressRateLimitStore(client, { name: 'api' });
+  expect(() => express.init({ limit: limit as number, windowMs: WINDOW })).toThrow('limit must be a number');
+  const Fastify = fastifyRateLimitStore(client, { name: 'api' });
+  expect(() => new Fastify({ max: limit, timeWindow: WINDOW })).toThrow('limit must be a number');
 });
 
 it.each([

@@ -39,7 +39,7 @@ export const lockRows = {
     calls: {
       'mutex.acquire': (client) => (options) => client.mutex('x').acquire(options),
       'mutex.tryAcquire': (client) => (options) => client.mutex('x').tryAcquire(options),
-      'mutex.run': (client) => (options) => client.mutex('x', { queue: true }).run(noop, options),
+      'mutex.run': (client) => (options) => client.mutex('x').run(noop, options),
       'mutex.tryRun': (client) => (options) => client.mutex('x').tryRun(noop, options),
       'grant.release': async (client) => {
         const grant = await client.mutex('x').acquire();
@@ -62,10 +62,8 @@ export const lockRows = {
     calls: {
       'rwLock.read': (client) => (options) => client.rwLock('x').read(options),
       'rwLock.write': (client) => (options) => client.rwLock('x').write(options),
-      'rwLock.run': (client) => (options) => client.rwLock('x').run('read', noop, options),
-      'rwLock.tryRun': (client) => (options) => client.rwLock('x').tryRun('read', noop, options),
     },
-    run: (client, callback, options) => client.rwLock('x').run('write', callback, options),
+    run: null,
     writeDate: null,
     subscriptions: {},
   },

@@ -113,6 +113,11 @@ describe('client.config (a live, validated value of one key)', () => {
     ]);
   });
 
+  it('rejects a listener that is not a function', async () => {
+    const config = await open((await startWithClients()).client);
+    expect(() => config.onChange(1 as never)).toThrow('a listener must be a function');
+  });
+
   it.each([undefined, '1', 'bad'])('has the modRevision for a compare-and-swap of the value %s', async (text) => {
     const { cluster, client, other } = await startWithClients();
     if (text !== undefined) await other.kv.put('c', text);
@@ -120,8 +125,7 @@ describe('client.config (a live, validated value of one key)', () => {
     const config = await open(client);
     const seen: unknown[] = [];
     config.onChange(() => seen.push(config.modRevision));
-    const swap = await client.kv.compareAndSwap('c', { modRevision: config.modRevision ?? config.revision }, '2');
-    expect(Object.assign(Object.create(config), { modRevision: 7 }).modRevision).toBe(7);
+    const swap = await client.kv.compareAndSwap('c', { modRevision: config.modRevision }, '2');
     await other.kv.delete('c');
     await cluster.advance(100);
     expect([swap.ok, seen]).toEqual([true, [swap.revision, 0]]);

@@ -166,7 +166,6 @@ export const recipes: Readonly<Record<string, Recipe>> = {
   'a mutex': passesOn('mutex', (client, name, body) => client.mutex(name).run(body)),
   'a Web Lock': passesOn('web', (client, name, body) => client.locks.request(name, body)),
   'a multiLock': passesOn('multi', (client, name, body) => client.multiLock([name, 'second']).run(body)),
-  'a read-write lock': passesOn('rw', (client, name, body) => client.rwLock(name).run('write', body)),
   'a semaphore': passesOn('permit', (client, name, body) => client.semaphore(name, { permits: 1 }).run(body)),
 
   'a finished job': recordsFinished(job, isQueueDone),

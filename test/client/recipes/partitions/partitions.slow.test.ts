@@ -53,8 +53,8 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
     expect(shares()).toEqual(Array(32).fill(32));
   });
 
-  it("move after `handoverTimeout` if the old owner hangs, and that owner's later writes are rejected", async () => {
-    const { cluster, client, other, join, startsIn, sleep } = await openWorkers({ count: 4, handoverTimeout: 5_000 });
+  it("move after `stopTimeout` if the old owner hangs, and that owner's later writes are rejected", async () => {
+    const { cluster, client, other, join, startsIn, sleep } = await openWorkers({ count: 4, stopTimeout: 5_000 });
     const old = join(client, ({ index, signal }) => (index === 3 ? never() : aborted(signal).then(() => sleep(2_000))));
     await startsIn(100);
     const hung = [...old.owned].find(({ index }) => index === 3) as Partition;
@@ -143,15 +143,15 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
     expect([await startsIn(9_900), await startsIn(400), shares()]).toEqual([0, 2, [0, 0, 1, 2, 2, 2]]);
   });
 
-  it('go at once to the replacements of 0.2.0 workers, which store no expected number of workers', async () => {
+  it('go at once to the replacements of workers without `rebalanceDelay`, which store no expected number', async () => {
     const { client, other, join, shares, startsIn } = await openWorkers({ count: 4, rebalanceDelay: 10_000 });
-    const joinAsOld = async (indexes: readonly number[]) => {
+    const joinWithoutDelay = async (indexes: readonly number[]) => {
       const lease = await client.lease.grant({ ttl: 10_000 });
       await client.kv.put(`partitions/work/workers/${lease.id}`, '{"count":4}', { lease });
       for (const index of indexes) await client.kv.put(`partitions/work/owners/${index}`, '', { lease });
       return lease;
     };
-    const leases = [await joinAsOld([0, 1]), await joinAsOld([2, 3])];
+    const leases = [await joinWithoutDelay([0, 1]), await joinWithoutDelay([2, 3])];
     for (const one of [client, other]) join(one);
     await startsIn(1_000);
     for (const lease of leases) {

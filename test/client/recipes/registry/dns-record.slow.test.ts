@@ -63,7 +63,7 @@ describe('the DNS record of a ready instance', () => {
     expect(await kv.count({ prefix: KEY })).toBe(0);
   });
 
-  it('is restored after a 0.2.0 instance overwrites or deletes its key', async () => {
+  it('is restored after another client overwrites or deletes its key', async () => {
     const { client, register, hosts } = await open();
     await register('new');
     await client.kv.delete(KEY);

@@ -150,7 +150,7 @@ export class WorkProcess {
           findings.add('work-handover', `partition ${partition.index} moved while its function ran`);
       }
     };
-    return client.partitions('p', { count: PARTITIONS, rebalanceDelay, handoverTimeout: 600_000 }).run(own, { ttl });
+    return client.partitions('p', { count: PARTITIONS, rebalanceDelay, stopTimeout: 600_000 }).run(own, { ttl });
   }
 
   queue(): Promise<void> {
