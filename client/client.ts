@@ -15,7 +15,7 @@ import { BackgroundReleases } from './recipes/locks/background-releases.js';
 import { Barrier } from './recipes/locks/barrier.js';
 import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';
-import { Election, type FullElection } from './recipes/locks/election.js';
+import { Election } from './recipes/locks/election.js';
 import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
 import { CrowdLimits } from './recipes/locks/crowd-limits.js';
 import { Latch } from './recipes/locks/latch.js';
@@ -103,18 +103,16 @@ export interface ClientDeps extends LeaseDeps {
   readonly end: () => void;
 }
 
-export interface ClientStats extends Omit<CallerStats, 'dropped'> {
-  /** Number of calls that were rejected unsent because of overload. Always set; optional so that older fakes compile. */
-  readonly dropped?: number;
+export interface ClientStats extends CallerStats {
   /** Number of leases that the client keeps alive. */
   readonly leases: number;
   /** The smallest remaining TTL of any lease when its keepalive response arrived. Infinity until the first response. */
   readonly leaseMarginMsMin: number;
   /**
    * Number of callbacks that still run after they have stalled or lost their ownership, and so keep this process out of
-   * their work. Always set; optional so that older fakes compile.
+   * their work.
    */
-  readonly abandonedCallbacks?: number;
+  readonly abandonedCallbacks: number;
   /** Number of open watches. */
   readonly watches: number;
 }
@@ -251,10 +249,11 @@ export class Client implements AsyncDisposable {
   }
 
   /** Returns a mutex that acquires all `names` atomically. It cannot deadlock, whatever the order of the names. */
-  multiLock(names: readonly string[], options?: Pick<MutexOptions, 'queue'>): Mutex {
+  multiLock(names: readonly string[]): Mutex {
+    checkOptions(this.#deps, 'client.multiLock', arguments[1], {});
     if (typeof names?.map !== 'function') throw invalid('the names of a multiLock must be an array', names);
     const stored = names.map((name) => this.#nameOf('mutex', name));
-    return new Mutex(this.#grants, stored, options);
+    return new Mutex(this.#grants, stored);
   }
 
   /** Returns a read-write lock. It does not exclude `locks.request`, `mutex` or `multiLock` of the same name. */
@@ -282,10 +281,7 @@ export class Client implements AsyncDisposable {
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
-  election<
-    // A call uses the default. Fakes, `Parameters` and `ReturnType` use the constraint, which is the result type of 0.6.0.
-    Types extends [Election] = [FullElection],
-  >(name: string): Types[0] {
+  election(name: string): Election {
     checkOptions(this.#deps, 'client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
     const { observe, admin } = this.#deps;
@@ -401,12 +397,7 @@ export class Client implements AsyncDisposable {
   }
 
   /** Returns a work queue whose jobs match the schema `options.value`, or else are plain JSON. Throws UNSUPPORTED on etcd. */
-  queue<Input, Output = Input>(name: string, options?: Partial<QueueOptions<Input, Output>>): Queue<Input, Output>;
-  // No call matches this overload. It makes the unannotated `options` of a fake `any`, instead of optional.
-  queue<Input, Output = Input>(name: never, options: any): Queue<Input, Output>; // oxlint-disable-line typescript/no-explicit-any
-  // The signature of 0.6.0 comes last, where `Parameters` and mock libraries read it.
-  queue<Input, Output = Input>(name: string, options: QueueOptions<Input, Output>): Queue<Input, Output>;
-  queue<Input, Output>(name: string, options: Partial<QueueOptions<Input, Output>> = {}): Queue<Input, Output> {
+  queue<Input, Output = Input>(name: string, options: Partial<QueueOptions<Input, Output>> = {}): Queue<Input, Output> {
     return new Queue<Input, Output>(this.#recipeDeps, name, withDefaultSchema(options));
   }
 

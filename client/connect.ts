@@ -81,9 +81,7 @@ const IN_PROCESS = 'in-process:1';
 /** A member that runs in this process, as returned by `startServer`. */
 export interface InProcessServer {
   /** The member's in-process transport. */
-  readonly inProcess?: InProcessMember;
-  /** @deprecated Use `inProcess`. */
-  readonly door?: InProcessMember;
+  readonly inProcess: InProcessMember;
   /** Settles when the member has stopped. */
   readonly done?: Promise<unknown>;
 }
@@ -91,13 +89,13 @@ export interface InProcessServer {
 /** @inline */
 type Target = string | readonly string[] | InProcessServer;
 /**
- * Options as the only argument. They are a subtype of `Target`, so that wrappers that take only a `Target` compile.
+ * Options as the only argument.
  * @inline
  */
-type OptionsFirst<Options> = InProcessServer & WithPasswordFile<Options> & { readonly endpoints?: Target | undefined };
+type OptionsFirst<Options> = WithPasswordFile<Options> & { readonly endpoints?: Target | undefined };
 
 function isOptions(target: unknown): target is OptionsFirst<object> {
-  return isRecord(target) && !['inProcess', 'door'].some((name) => name in (target as object));
+  return isRecord(target) && !('inProcess' in (target as object));
 }
 
 /** Rejects unknown options: with a misspelled `endpoints`, the client would use the cluster in the environment. */
@@ -283,8 +281,8 @@ export interface SharedDeps
 /** @internal Builds the SharedDeps. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
 export function createCheckedDeps(target: unknown, options: WithPasswordFile<ConnectOptions>): SharedDeps {
   try {
-    const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
-    const inProcess = server.inProcess ?? server.door;
+    const server: Partial<InProcessServer> = typeof target === 'object' && target !== null ? target : {};
+    const { inProcess } = server;
     if (inProcess === undefined) return createDeps(target, options);
     const transport = Object.assign(new MemoryTransport(new Map([[IN_PROCESS, inProcess]])), { isSingleCluster: true });
     return createDeps(IN_PROCESS, { ...options, transport }, server.done);

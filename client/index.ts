@@ -43,7 +43,7 @@ export type {
   SwapResult,
   UpdateResult,
 } from './api/kv.js';
-export type { GrantOptions, Lease, LeaseGrantOptions, Leases } from './api/lease.js';
+export type { Lease, LeaseGrantOptions, Leases } from './api/lease.js';
 export { isLive } from './api/liveness.js';
 export { isReady } from './api/readiness.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
@@ -70,7 +70,6 @@ export {
   type PutOptions,
   type RangeComparison,
   type Ownership,
-  type Required,
   type Results,
   type Txn,
   type TxnResult,
@@ -118,7 +117,7 @@ export type { ExpiryOptions } from './recipes/locks/expiry-options.js';
 export type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/owned-locks.js';
 export type { Mutex, MutexOptions } from './recipes/locks/mutex.js';
 export type { LockCallback, RunOptions, TryRunResult } from './recipes/locks/run-under.js';
-export type { RwLock, RwMode } from './recipes/locks/rw-lock.js';
+export type { RwLock } from './recipes/locks/rw-lock.js';
 export type { PermitOptions, Semaphore } from './recipes/locks/semaphore.js';
 export type { LockInfo, LockQueryOptions, LockSnapshot } from './recipes/locks/web-lock-query.js';
 export type { LockMode, LockRequestOptions, WebLock } from './recipes/locks/web-lock-request.js';
@@ -133,7 +132,7 @@ export type { Logger } from './lib/logger.js';
 export type { Random } from './lib/random.js';
 export { GrpcTransport } from './transport/grpc-transport.js';
 export type { TlsOptions } from './transport/tls-credentials.js';
-export type { InProcessMember, MemberDoor } from './transport/memory-transport.js';
+export type { InProcessMember } from './transport/memory-transport.js';
 export type {
   CallStatus,
   Connection,

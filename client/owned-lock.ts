@@ -1,6 +1,5 @@
 import type { ClientState } from './calls/caller.js';
 import { wrongType } from './core/argument-types.js';
-import { propertyOf, QuorateError } from './core/quorate-error.js';
 import type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/owned-locks.js';
 
 /** A global symbol, because the functions can come from another copy of this package. */
@@ -16,7 +15,7 @@ interface Methods {
  * all its names. The lock's handle follows the new deadline only if it belongs to the same client.
  *
  * @returns False if `owner` does not hold the lock, or holds it without a `duration`.
- * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, or UNSUPPORTED if the client or a member is older than 0.10.0.
+ * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, or UNSUPPORTED on etcd.
  * @example
  * ```ts
  * await client.mutex('order/42').acquire({ duration: 30_000, owner: 'checkout-17' });
@@ -35,7 +34,7 @@ export async function extendLock(
  * Releases an expiring lock. Any process can call it. One name of a `multiLock` releases all its names.
  *
  * @returns False if `owner` does not hold the lock, or holds it without a `duration`.
- * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, or UNSUPPORTED if the client or a member is older than 0.10.0.
+ * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, or UNSUPPORTED on etcd.
  * @example
  * ```ts
  * const wasHeld = await releaseLock(client, 'order/42', { owner: 'checkout-17' });
@@ -55,9 +54,7 @@ export function defineOwnedLocks(client: object, methods: Methods): void {
 }
 
 function methodsOf(caller: string, client: object): Methods {
-  if (typeof propertyOf(client, 'state') !== 'string') throw wrongType(`${caller} takes a client`, client);
-  const methods = Reflect.get(client, OWNED_LOCKS) as Methods | undefined;
-  if (methods === undefined)
-    throw new QuorateError('UNSUPPORTED', { detail: `${caller} needs a client of release 0.10.0 or later` });
+  const methods = Reflect.get(Object(client) as object, OWNED_LOCKS) as Methods | undefined;
+  if (methods === undefined) throw wrongType(`${caller} takes a client`, client);
   return methods;
 }

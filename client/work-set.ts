@@ -1,6 +1,5 @@
 import type { ClientState } from './calls/caller.js';
 import { wrongType } from './core/argument-types.js';
-import { propertyOf, QuorateError } from './core/quorate-error.js';
 import type { WorkSet, WorkSetOptions } from './recipes/work-sets/work-set.js';
 
 /** A global symbol, because `workSet` can come from another copy of this package. */
@@ -10,7 +9,7 @@ const CREATE_WORK_SET = Symbol.for('@quorate/client/create-work-set');
  * Returns a work set: each key under `prefix` is an item, which runs on one of the processes that call `run`.
  * It sends no request.
  *
- * @throws INVALID_ARGUMENT if `prefix` overlaps `work-sets/NAME/`, and UNSUPPORTED for a client of 0.9.0 or older.
+ * @throws INVALID_ARGUMENT if `prefix` overlaps `work-sets/NAME/`.
  * @example
  * ```ts
  * const connectors = workSet(client, 'connectors', { prefix: 'tenants/', value: Tenant });
@@ -23,10 +22,8 @@ export function workSet<Value>(
   name: string,
   options: WorkSetOptions<Value>,
 ): WorkSet<Value> {
-  if (typeof propertyOf(client, 'state') !== 'string') throw wrongType('workSet takes a client', client);
-  const create: unknown = Reflect.get(client, CREATE_WORK_SET);
-  if (typeof create !== 'function')
-    throw new QuorateError('UNSUPPORTED', { detail: 'workSet needs a client of release 0.10.0 or later' });
+  const create: unknown = Reflect.get(Object(client) as object, CREATE_WORK_SET);
+  if (typeof create !== 'function') throw wrongType('workSet takes a client', client);
   return create(name, options) as WorkSet<Value>;
 }
 

@@ -1,12 +1,12 @@
 /**
  * A leader that can bind a lease to a pair of streams ends its epochs with this mark. The client appends the number of
- * the stream, 1 or 2. Older members forward an epoch unchanged, whereas they would drop a new field.
+ * the stream, 1 or 2.
  */
 export const PAIR_MARK = '/';
 
 /**
- * Part of the epoch of a lease with an outage grace, if the leader ends that lease early only with a witness. Leaders up
- * to 0.9.0 would end it after any disconnect, so the client does not bind such a lease to an epoch without this mark.
+ * Part of the epoch of a lease with an outage grace, if the leader ends that lease early only with a witness. Without that
+ * promise, any disconnect could end the lease, so the client binds such a lease only to an epoch with this mark.
  */
 export const WITNESS_MARK = 'w';
 

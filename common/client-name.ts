@@ -9,7 +9,7 @@ export function encodeClientName(name: string): string {
 /** The length of the header's value from which a member ignores the rest: 120 bytes of a name. */
 const ENCODED_LENGTH_MAX = 160;
 
-/** Replaces control characters, because the tools of older releases print a forwarded name unescaped. */
+/** Replaces control characters, because the name reaches logs and terminals. */
 export function decodeClientName(value: unknown): string {
   if (typeof value !== 'string') return '';
   return Buffer.from(value.slice(0, ENCODED_LENGTH_MAX), 'base64url')

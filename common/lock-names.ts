@@ -7,8 +7,8 @@ export const APPLICATION_KINDS = ['mutex', 'rwLock', 'semaphore', 'election'] as
 export const REST_ATTEMPT_PREFIX = 'rest-';
 
 /**
- * Returns whether a request has `name` only as an alias, which lists omit. The REST API acquires `NAME` together with
- * `mutex/NAME`, to exclude the holders of earlier releases.
+ * Returns whether a request has `name` only as an alias, which lists omit. The REST API of 0.10.0 acquires `NAME`
+ * together with `mutex/NAME`, and stored holders keep both names.
  */
 export function isRestAlias(
   name: string,

@@ -8,7 +8,11 @@ import { parseId, plain, type ResponseHeader } from './values.js';
 /** The names of the Raft roles, indexed by the protobuf enum `MemberRole`. */
 const ROLES = ['follower', 'preCandidate', 'candidate', 'leader', 'learner'] as const;
 
-/** A member's own view of itself and its peers. `wallTimeMs` fields are milliseconds since the Unix epoch. */
+/**
+ * A member's own view of itself and its peers. `wallTimeMs` fields are milliseconds since the Unix epoch.
+ *
+ * The report is diagnostic and unstable: any release may add, change or remove fields. Use the metrics for monitoring.
+ */
 export interface MemberReport {
   readonly header: ResponseHeader;
   readonly name: string;
@@ -36,21 +40,21 @@ export interface MemberReport {
   readonly syncs?: Timings | undefined;
   /** Event loop delay in the last minute. */
   readonly loopDelays?: Timings | undefined;
-  /** How long new connections waited for their TLS handshake in the last minute. Undefined before release 0.6.0. */
+  /** How long new connections waited for their TLS handshake in the last minute. */
   readonly handshakeWaits?: Timings | undefined;
-  /** How long logins waited for their password check in the last minute. Undefined before release 0.6.0. */
+  /** How long logins waited for their password check in the last minute. */
   readonly loginWaits?: Timings | undefined;
   /** The 20 slowest requests of the last hour. With authentication enabled, only root sees `caller`. */
   readonly slowRequests: readonly Readonly<
     Record<'method' | 'caller' | 'reason', string> & Record<'ms' | 'wallTimeMs', number>
   >[];
-  /** The checks of `/readyz` that fail. Empty if the member is ready, and up to release 0.4.0. */
+  /** The checks of `/readyz` that fail. Empty if the member is ready. */
   readonly failedChecks?: readonly Readonly<Record<'name' | 'problem', string>>[];
-  /** How long the oldest disk operation in progress has been pending. 0 if there is none, and up to release 0.4.0. */
+  /** How long the oldest disk operation in progress has been pending. 0 if there is none. */
   readonly diskWaitMs?: number;
-  /** The Kubernetes node that runs the member. Undefined without the variable `POD_NODE_NAME`, and up to release 0.6.0. */
+  /** The Kubernetes node that runs the member. Undefined without the variable `POD_NODE_NAME`. */
   readonly nodeName?: string | undefined;
-  /** The file without which the member could not start again. Undefined if it could, and up to release 0.8.0. */
+  /** The file without which the member could not start again. Undefined if it could. */
   readonly restartProblem?: string | undefined;
   readonly dataBytes: number;
   readonly diskFreeBytes: number;
@@ -60,7 +64,7 @@ export interface MemberReport {
   readonly quotaUsedBytes: number;
   /**
    * How full the member's `quota`, `disk` and `memory` are. At a `usedRatio` of 1, it raises the NOSPACE alarm.
-   * `reclaimableRatio` is the part of that which is history that it would compact first. Empty up to release 0.2.0.
+   * `reclaimableRatio` is the part of that which is history that it would compact first.
    */
   readonly space: readonly Readonly<{ resource: string } & Record<'usedRatio' | 'reclaimableRatio', number>>[];
   /** The age of the oldest revision that can be read, which is the effective retention. It is a lower bound. */
@@ -77,7 +81,7 @@ export interface MemberReport {
   /** Number of watchers that have not yet received all events. */
   readonly watchersBehind: number;
   readonly warnings: readonly string[];
-  /** Risks in a setup that works, such as memory use near the container's limit. Empty up to release 0.6.0. */
+  /** Risks in a setup that works, such as memory use near the container's limit. */
   readonly advisories?: readonly Readonly<Record<'code' | 'problem' | 'effect' | 'advice', string>>[];
   /**
    * Totals per method since startup. `failed` counts only failures that the cluster caused. `ms` is the total latency
@@ -90,7 +94,7 @@ export interface MemberReport {
   readonly clients?: readonly { readonly client: string; readonly requests: number }[];
   /**
    * The limited resources in use, such as `leases`, each with its largest owner. `limit` is 0 if only the memory limits
-   * `count`. With authentication enabled, only root sees `owner`. Empty up to release 0.3.0.
+   * `count`. With authentication enabled, only root sees `owner`.
    */
   readonly resources?: readonly Readonly<
     Record<'resource' | 'owner', string> &
@@ -127,7 +131,7 @@ export interface ClusterEvent {
   readonly text: string;
   /** The locks or users that the event concerns. With authentication enabled, only root sees them. */
   readonly names: string;
-  /** The full name of a lost lock, if the user may read it. This field and those below are empty up to release 0.2.0. */
+  /** The full name of a lost lock, if the user may read it. */
   readonly lock: Uint8Array;
   /** The metadata of the holder that lost `lock`, by default its client's name. */
   readonly client: string;
@@ -179,8 +183,6 @@ export class Diagnosis {
    * Returns the state of all members through one member, which is the first in the result. That member queries the
    * others over the peer port and waits up to 1.5 seconds for them, so their client URLs need not be reachable.
    * `events` is the number of events per member (default: 0, at most 500).
-   *
-   * @throws UNIMPLEMENTED if the member runs an older release.
    */
   async collect(options: AdminCallOptions & { readonly events?: number } = {}): Promise<readonly CollectedMember[]> {
     checkAdminOptions(this.#rpc, 'admin.diagnosis.collect', options, { ...ADMIN_CALL_OPTIONS, events: true });

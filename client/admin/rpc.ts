@@ -9,7 +9,7 @@ import { checkObject } from '../core/argument-types.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
 import { describeTimeout } from '../calls/timeout-errors.js';
-import { checkOptions, type OptionPolicy, rejectUnshared, warnOrThrow } from '../core/option-names.js';
+import { checkOptions, type OptionPolicy, rejectUnshared } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { CallStatus, Connection, Stream } from '../transport/transport.js';
@@ -129,9 +129,8 @@ export class AdminRpc {
     return async (service, name, request, options = {}) => {
       const { signal, deadlineAt, endpoint } = this.#checked(options);
       const method = findMethod(service, name);
-      if (method.responseStream === true)
-        warnOrThrow(this.#deps, name, invalidArgument(`${name} is a streaming method: use rpc.stream`));
-      const body = encodeRequest(this.#deps, method, request);
+      if (method.responseStream === true) throw invalidArgument(`${name} is a streaming method: use rpc.stream`);
+      const body = encodeRequest(method, request);
       const [bytes, member] = await this.#cancelable(signal, (own) => {
         const call = { path: `/${service.fullName}/${method.name}`, body, isWrite, signal: own, deadlineAt };
         return endpoint === undefined ? this.#failOver(call) : this.#attempt(call, endpoint);
@@ -299,10 +298,11 @@ function findMethod(service: RpcService<string>, name: string): RpcMethod {
   return method;
 }
 
-function encodeRequest(policy: OptionPolicy, { name, requestType }: RpcMethod, request: unknown): Uint8Array {
+function encodeRequest({ name, requestType }: RpcMethod, request: unknown): Uint8Array {
   // Without its `range_end`, a request would read or delete a single key.
-  for (const field of Object.keys(Object(request) as object).filter((one) => one.includes('_')))
-    warnOrThrow(policy, field, invalidArgument(`${name} ignores ${JSON.stringify(field)}: fields are in camelCase`));
+  const field = Object.keys(Object(request) as object).find((one) => one.includes('_'));
+  if (field !== undefined)
+    throw invalidArgument(`${name} has no field ${JSON.stringify(field)}: fields are in camelCase`);
   try {
     return requestType.encode(requestType.fromPartial(request as never) as never).finish();
   } catch (cause) {

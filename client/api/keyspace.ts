@@ -301,8 +301,7 @@ export class Keyspace<Input, Output, Key> {
     if (options === null) throw wrongType('the options must be an object', options);
     const { invalid } = options;
     if (invalid === undefined || invalid === 'report') return;
-    const error = invalidArgument(`the option invalid must be "report", not ${JSON.stringify(invalid)}`);
-    warnOrThrow(this.#policy, 'keyspace invalid', error);
+    throw invalidArgument(`the option invalid must be "report", not ${JSON.stringify(invalid)}`);
   }
 
   #path(key: Key): string {

@@ -281,7 +281,7 @@ export class Kv {
   /**
    * Writes `value` under a new key that starts with `prefix` and sorts after every key appended to that prefix before.
    *
-   * @throws UNSUPPORTED on etcd, and until every member runs a release that supports it.
+   * @throws UNSUPPORTED on etcd.
    * @example
    * ```ts
    * const { key } = await client.kv.append('events/', 'signed up'); // events/0000000000000042-000000

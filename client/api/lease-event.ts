@@ -8,8 +8,6 @@ export type LeaseEvent =
       readonly lease: LeaseId;
       readonly ttlMs: number;
       readonly requestedMs: number;
-      /** @deprecated Use `requestedMs`. */
-      readonly askedMs: number;
     }
   | { readonly kind: 'leaseRenewed'; readonly lease: LeaseId; readonly remainingMs: number }
   /** `isDisconnected` is set if the grace period of `releaseOnDisconnect` has started. */

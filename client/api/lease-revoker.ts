@@ -1,6 +1,6 @@
 /**
  * Removes a client's ended leases from the cluster. A plain revocation skips the lock-delay, so a lease that ends under
- * the holder of such a lock needs a forced one. Below feature level 7, and in the background, the lease is instead
+ * the holder of such a lock needs a forced one. In the background, the lease is instead
  * emptied of everything else, and then expires or is revoked after the delay.
  */
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -12,7 +12,7 @@ import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorat
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 import { grantRelease } from '../wire/grant-wire.js';
-import { delayingRevoke, leaseRevoke, leaseTimeToLive, type RevokeFlags } from '../wire/lease-wire.js';
+import { leaseRevoke, leaseTimeToLive, type RevokeFlags } from '../wire/lease-wire.js';
 import type { Requests } from './requests.js';
 
 export interface RevokerDeps {
@@ -102,13 +102,12 @@ export class LeaseRevoker {
     try {
       await Promise.all([
         ...this.#releaseUndelayed(lease, options),
-        this.#deps.caller.call(delayingRevoke(lease.id, lease), options),
+        this.#deps.caller.call(leaseRevoke(lease.id, { ...lease, forced: true }), options),
       ]);
     } catch (error) {
       if (isQuorateError(error, 'LEASE_NOT_FOUND')) return;
       void this.giveUp(lease);
-      if (!isQuorateError(error, 'UNIMPLEMENTED')) throw error;
-      await this.#deleteKeys(lease.id, options);
+      throw error;
     }
   }
 

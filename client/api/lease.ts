@@ -12,7 +12,6 @@ import { RenewalGaps } from '../core/renewal-gaps.js';
 import { leaseTermsOf } from '../core/lease-terms.js';
 import { assertNotLost, inGrace, type OutageOptions, renewedLate } from '../core/outage-options.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { defineWhenHeld } from './when-held.js';
 import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
@@ -32,9 +31,6 @@ export interface LeaseGrantOptions extends CallOptions, DisconnectOptions, Outag
   readonly ttl: number;
 }
 
-/** @deprecated Use `LeaseGrantOptions`. */
-export interface GrantOptions extends LeaseGrantOptions {}
-
 /** Adds a `PooledLease` to the options of `grant`. Recipes call that public method, because an application may wrap or stub it. */
 export const POOLED = Symbol('pooled lease');
 
@@ -49,19 +45,17 @@ export interface PooledLease {
 /** The longest time that `grant` waits for a lease to be bound to its connection. Binding then continues in the background. */
 const BINDING_WAIT_MS_MAX = 1_000;
 const GRANT_OPTIONS = { ttl: true, releaseOnDisconnect: true, outageGrace: true, ...CALL_OPTIONS } as const;
-const NO_DELAY_WARNING = 'a lease is revoked without its lock-delay, because the cluster cannot reach feature level 7';
 const UNBOUND_WARNING =
-  'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
+  'releaseOnDisconnect has no effect, so the TTL applies: the server is etcd, ' +
   'the member runs in this process, or it has reached its limit of such leases';
 const UNBOUND_IN_GRACE_WARNING =
-  'releaseOnDisconnect has no effect, so only outageGrace applies: the leader is etcd or older than Quorate 0.10.0, ' +
-  'the cluster cannot reach feature level 8, the member runs in this process, or it has reached its limit of such leases';
+  'releaseOnDisconnect has no effect, so only outageGrace applies: the server is etcd, ' +
+  'the member runs in this process, or it has reached its limit of such leases';
 const SHORT_GRACE_WARNING =
   'the outageGrace of a lease with releaseOnDisconnect is shorter than its ttl. It starts about 1 s after the last renewal, ' +
   'so the lease survives shorter pauses and outages than without the option';
 const NO_OUTAGE_GRACE_WARNING =
-  'outageGrace applies only in this client: the server is etcd, or the cluster cannot reach feature level 8, ' +
-  'so the leader does not wait for clients after an outage';
+  'outageGrace applies only in this client: the server is etcd, so the leader does not wait for clients after an outage';
 
 const NOT_RECONNECTED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
 
@@ -237,10 +231,9 @@ export class Lease implements AsyncDisposable {
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
   }
 
-  /** @deprecated Use the function `whenHeld(lease, options)`, which is typed. */
-  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
-  static {
-    defineWhenHeld(this.prototype, (lease, options) => lease.whenDecided(options, () => lease.assertAlive()));
+  /** @internal Implements the function `whenHeld`. */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return this.whenDecided(options, () => this.assertAlive());
   }
 
   /** @internal @hidden Waits until the lease is held or lost, and calls `check` at that moment. */
@@ -483,7 +476,7 @@ export class Leases {
       this.#held.delete(id);
       bound.resolve();
     });
-    this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, requestedMs: ttl, askedMs: ttl });
+    this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, requestedMs: ttl });
     if (reconnectMs !== undefined) {
       // Without this wait, a process that dies right after it has acquired a lock would keep the lock for the whole TTL.
       const { clock } = this.#deps;
@@ -512,8 +505,7 @@ export class Leases {
     if (held?.locks.mayDelay === true) return held.revoke(options);
     const ended = this.#revoker.find(id);
     if (ended !== undefined) return this.#revoker.revoke(ended, options);
-    const onNoDelay = (): void => warnOnce(this.#deps.logger, NO_DELAY_WARNING, NO_DELAY_WARNING);
-    await this.#revoker.revokeNow(id, options, { onNoDelay });
+    await this.#revoker.revokeNow(id, options, { forced: true });
   }
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
@@ -545,8 +537,6 @@ export class Leases {
     const unexpired = pending.filter(({ expiresAt = 0 }) => isPatient && expiresAt > clock.now());
     const ended = [...(this.#deps.state() === 'connected' ? [...pending, ...requested] : unexpired), ...held];
     const revoking = Promise.allSettled(ended.map((lease) => this.#revoker.revoke(lease, { timeout: timeoutMs })));
-    // Below feature level 7, a lease with a lock-delay needs further requests, which a closed caller would reject.
-    if (ended.some(({ revocableAt }) => revocableAt > clock.now())) await waitAtMost(clock, timeoutMs, revoking);
     await Promise.all([revoking.then(() => this.#keeper.close()), closeCaller()]);
   }
 

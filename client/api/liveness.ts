@@ -1,7 +1,6 @@
 /** The public side of liveness. `recipes/runtime/restart-reasons.ts` decides it. */
 import type { ClientState } from '../calls/caller.js';
 import { wrongType } from '../core/argument-types.js';
-import { propertyOf } from '../core/quorate-error.js';
 
 /** A global symbol, because `isLive` can come from another copy of this package. */
 const IS_LIVE = Symbol.for('@quorate/client/is-live');
@@ -11,8 +10,6 @@ const IS_LIVE = Symbol.for('@quorate/client/is-live');
  * callback keeps a nested lock, or the process waits for it. The client logs the reason. Use it in a liveness probe: it
  * sends no request, and is true in an outage of the cluster and after `close`.
  *
- * It is always true for a fake, and for a client of 0.9.0 or older.
- *
  * @throws INVALID_ARGUMENT if `client` is no client.
  * @example
  * ```ts
@@ -20,9 +17,9 @@ const IS_LIVE = Symbol.for('@quorate/client/is-live');
  * ```
  */
 export function isLive(client: { readonly state: ClientState }): boolean {
-  if (typeof propertyOf(client, 'state') !== 'string') throw wrongType('isLive takes a client', client);
-  const check: unknown = Reflect.get(client, IS_LIVE);
-  return typeof check !== 'function' || check() === true;
+  const check: unknown = Reflect.get(Object(client) as object, IS_LIVE);
+  if (typeof check !== 'function') throw wrongType('isLive takes a client', client);
+  return check() === true;
 }
 
 /** Makes `isLive(client)` return the result of `check`. */

@@ -1,8 +1,8 @@
 /** The public side of the option `progressTimeout`. `recipes/runtime/watchdog.ts` enforces the limit. */
 import { hasMethod, wrongType } from '../core/argument-types.js';
 import { invalid } from '../core/numbers.js';
-import { type OptionPolicy, warnOrThrow } from '../core/option-names.js';
-import { propertyOf, type QuorateError } from '../core/quorate-error.js';
+import type { OptionPolicy } from '../core/option-names.js';
+import { propertyOf } from '../core/quorate-error.js';
 
 /** The option of every call that runs a callback under a lock. */
 export interface ProgressOptions {
@@ -47,25 +47,12 @@ export function onProgress(handle: object, listener: () => void): void {
 
 /** Throws INVALID_ARGUMENT unless the option is absent or above 0. */
 export function checkProgressTimeout(ms: unknown): void {
-  if (ms === undefined || ms === null) return;
-  if (!isLimit(ms)) throw invalidLimit(ms);
+  if (ms === undefined || ms === null || (typeof ms === 'number' && ms > 0)) return;
+  throw invalid('progressTimeout must be above 0, in milliseconds', ms);
 }
 
-/**
- * Returns the `progressTimeout` in the options, or Infinity for no limit. A wrong value causes only a warning, because
- * the methods that call this function ignored the option in earlier releases.
- */
-export function progressTimeoutOf(policy: OptionPolicy, { progressTimeout }: ProgressOptions): number {
-  const ms = progressTimeout ?? Infinity;
-  if (isLimit(ms)) return ms;
-  warnOrThrow(policy, 'progressTimeout', invalidLimit(ms));
-  return Infinity;
-}
-
-function isLimit(ms: unknown): boolean {
-  return typeof ms === 'number' && ms > 0;
-}
-
-function invalidLimit(ms: unknown): QuorateError {
-  return invalid('progressTimeout must be above 0, in milliseconds', ms);
+/** Returns the `progressTimeout` in the options, or Infinity for no limit. Throws INVALID_ARGUMENT. */
+export function progressTimeoutOf(_policy: OptionPolicy, { progressTimeout }: ProgressOptions): number {
+  checkProgressTimeout(progressTimeout);
+  return progressTimeout ?? Infinity;
 }

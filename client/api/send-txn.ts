@@ -82,10 +82,10 @@ async function send(deps: TxnDeps, txn: SentTxn, options: CallOptions, encode: E
       ? expiring.call(build, options)
       : caller.call(build(noLease), options));
   } catch (error) {
-    if (extension === undefined || !isQuorateError(error) || !isFromOlderRelease(error, ops)) throw error;
+    // The leader refuses an operation until it can raise the feature level to that of the operation.
+    if (extension === undefined || !isQuorateError(error, 'UNIMPLEMENTED')) throw error;
     const { outcome, attempts, member } = error;
-    const why = error.code === 'UNIMPLEMENTED' ? error.detail : 'the member runs an older release';
-    const detail = `the cluster does not support ${extension} yet: ${why}`;
+    const detail = `the cluster does not support ${extension} yet: ${error.detail}`;
     throw new QuorateError('UNSUPPORTED', { detail, outcome, attempts, member, cause: error });
   }
 }
@@ -102,17 +102,9 @@ function withLeases(ops: readonly SentOp[], leaseFor: (ttl: number) => LeaseId):
   );
 }
 
-/** Names the first part of a transaction that etcd and older releases lack. */
+/** Names the first part of a transaction that etcd lacks. */
 function extensionIn(conditions: readonly Condition[], ops: readonly SentOp[]): string | undefined {
   if (conditions.some(({ target }) => target === 'count')) return 'count comparisons';
   const kind = ops.find(({ wire }) => EXTENSIONS.has(wire.kind))?.wire.kind;
   return kind === undefined ? undefined : `the ${kind} operation`;
-}
-
-/** An older member rejects an unknown operation with KEY_NOT_FOUND, as etcd does, and a newer one with UNIMPLEMENTED. */
-function isFromOlderRelease({ code }: QuorateError, ops: readonly SentOp[]): boolean {
-  if (code !== 'KEY_NOT_FOUND') return code === 'UNIMPLEMENTED' || code === 'INVALID_COMPARE';
-  return !ops.some(
-    ({ wire }) => wire.kind === 'put' && (wire.options.keepLease === true || wire.options.keepValue === true),
-  );
 }

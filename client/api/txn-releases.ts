@@ -1,23 +1,14 @@
 /**
- * Commits transactions that release locks. A cluster below feature level 6 lacks the release operation, and a cached lock
- * (`keepFor`) must stay held. Such a transaction is split: it requires the locks, and ordinary releases follow it.
+ * Commits transactions that release locks. A cached lock (`keepFor`) must stay held, so its transaction is split: it
+ * requires the locks, and ordinary releases follow it.
  */
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { timeLeft } from '../calls/waiting.js';
-import type { ErrorCode } from '../core/error-code.js';
 import { assertNotLost } from '../core/outage-options.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Request } from '../wire/request.js';
 import type { DecodedTxn, Guard, TxnOp } from '../wire/txn-wire.js';
-
-/** How long a client splits its transactions after a cluster rejected the operation. Each rejection costs a log entry. */
-export const SPLIT_FOR_MS = 10_000;
-/**
- * How a cluster can reject the operation. An older member returns KEY_NOT_FOUND; if a put caused that error, the fallback
- * fails too. SEQUENCE_SETTLED replaces a rejection whose response was lost.
- */
-const REJECTIONS: readonly ErrorCode[] = ['UNIMPLEMENTED', 'KEY_NOT_FOUND', 'SEQUENCE_SETTLED'];
 
 /** The effect of a transaction on a lock. `split`: the writes succeeded, and a separate release request must follow. */
 export type ReleaseOutcome = 'released' | 'split' | 'notReleased' | 'unknown';
@@ -51,9 +42,6 @@ type ReleasesDeps = { readonly caller: Caller; readonly clock: Clock; readonly t
 
 export class TxnReleases {
   readonly #deps: ReleasesDeps;
-  /** Whether the cluster has accepted the operation. Only a restore from a backup lowers the feature level again. */
-  #isSupported = false;
-  #splitsUntil = -Infinity;
 
   constructor(deps: ReleasesDeps) {
     this.#deps = deps;
@@ -78,7 +66,8 @@ export class TxnReleases {
     for (const lock of locks) lock.beginTxn();
     let response: TxnResponse;
     try {
-      response = await send((txn) => this.#request(requiring(txn, unchecked), locks, encode));
+      const isSplit = locks.some(({ isCacheable }) => isCacheable);
+      response = await send((txn) => (isSplit ? split(txn, locks, encode) : encode(requiring(txn, unchecked))));
     } catch (error) {
       const hadNoEffect = isQuorateError(error) && error.outcome === 'notApplied';
       await end(() => (hadNoEffect ? 'notReleased' : 'unknown'));
@@ -95,34 +84,6 @@ export class TxnReleases {
     const outcome = response?.isSplit === true ? 'split' : 'released';
     await end((lock) => (ran.some(({ releases }) => releases === lock) ? outcome : 'notReleased'));
     return response;
-  }
-
-  #request(txn: Branches<TxnOp>, locks: readonly Releasable[], encode: EncodeTxn): Request<TxnResponse> {
-    const splits = this.#deps.clock.now() < this.#splitsUntil || locks.some(({ isCacheable }) => isCacheable);
-    if (splits) return split(txn, locks, encode);
-    // A write never becomes a barrier again, because later writes may already have followed it.
-    let isTrial = !this.#isSupported;
-    const isBarrier = (): boolean => (isTrial &&= !this.#isSupported);
-    return {
-      ...this.#noting(true, encode(txn)),
-      fallback: {
-        codes: () => (isBarrier() ? REJECTIONS : ['UNIMPLEMENTED']),
-        isBarrier,
-        build: () => this.#noting(false, split(txn, locks, encode)),
-      },
-    };
-  }
-
-  /** Returns `request`, changed so that its success records whether the cluster supports the operation. */
-  #noting(isSupported: boolean, request: Request<TxnResponse>): Request<TxnResponse> {
-    return {
-      ...request,
-      decode: (reader) => {
-        this.#isSupported = isSupported;
-        this.#splitsUntil = isSupported ? -Infinity : this.#deps.clock.now() + SPLIT_FOR_MS;
-        return request.decode(reader);
-      },
-    };
   }
 }
 

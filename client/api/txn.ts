@@ -220,6 +220,8 @@ export function fence(key: Bytes, grant: { readonly token: number }): Op<PutResu
 
 /** A condition, for {@link Txn.if}. Create it with {@link cmp}. */
 export class Condition {
+  /** A brand that exists only in the type. Its name is a string, so that the types of two copies of this package match. */
+  declare readonly '~condition': true;
   /** @internal */
   readonly wire: WireCondition;
 
@@ -310,9 +312,6 @@ export interface Ownership {
   /** @internal Reports that one of `guards` is no longer held. Undefined: an operation may have been fenced instead. */
   onFenced?(guards: readonly Guard[] | undefined, sender: Caller): void;
 }
-
-/** @deprecated Use `Ownership`. This name hides TypeScript's own `Required`. */
-export interface Required extends Ownership {}
 
 interface Parts {
   readonly required: readonly Ownership[];

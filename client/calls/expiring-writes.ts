@@ -2,7 +2,7 @@
  * Sends writes that have a `ttl`. Each key is attached to a lease that the client never renews or revokes. Keys with
  * close deadlines share a lease, but only if that lease is certain to outlast the TTL of each key.
  */
-import { type LeaseId, leaseIdNumber } from '../core/ids.js';
+import { type LeaseId } from '../core/ids.js';
 import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.js';
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
 import { markAsKeyLease } from '../core/lock-loss.js';
@@ -100,8 +100,7 @@ export class ExpiringWrites {
   /** Returns whether one of `leases` may have caused `error`. etcd does not name the lease, so each one is checked. */
   async #mayConcern(error: QuorateError, leases: readonly SharedLease[], options: CallOptions): Promise<boolean> {
     const { detail } = error;
-    // A member of 0.1.0+ab26b6b reports the ID in decimal.
-    if (detail !== '') return leases.some(({ id }) => detail.includes(id) || detail.includes(`${leaseIdNumber(id)}`));
+    if (detail !== '') return leases.some(({ id }) => detail.includes(id));
     const checks = [...new Set(leases)].map(({ id }) =>
       this.#deps.caller.call(leaseTimeToLive(undefined, id, false), options),
     );

@@ -14,7 +14,7 @@ import {
   isSessionFreshness,
   requestFields,
 } from '../wire/client-frames.js';
-import type { CallTrace, Fallback, Request } from '../wire/request.js';
+import type { CallTrace, Request } from '../wire/request.js';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -25,8 +25,8 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   /** Undefined for the requests of locks and leases. They are never dropped, because other clients may wait for them. */
   readonly loadKind: LoadKind | undefined;
   readonly isOptional: boolean;
-  frameBytesMax: number;
-  decode: Request<unknown>['decode'];
+  readonly frameBytesMax: number;
+  readonly decode: Request<unknown>['decode'];
   freshness: Buffer | undefined;
   field: number;
   body: Buffer;
@@ -42,7 +42,6 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly #resolve: (response: unknown) => void;
   readonly #reject: (error: QuorateError) => void;
   readonly #trace: CallTrace | undefined;
-  #fallback: Fallback<unknown> | undefined;
   #forgetSignal: (() => void) | undefined;
 
   constructor(
@@ -64,32 +63,15 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.freshness = freshness;
     this.traceparent = request.traceparent;
     this.#trace = request.trace;
-    this.#fallback = request.fallback;
     this.frameBytesMax = framedLengthMax(this);
     this.#resolve = resolve;
     this.#reject = reject;
-  }
-
-  override get isBarrier(): boolean {
-    return this.#fallback?.isBarrier() === true;
   }
 
   override becomeVoid(): void {
     super.becomeVoid();
     this.field = requestFields.void;
     this.body = EMPTY;
-  }
-
-  /** Replaces a write that was rejected with `code` by its fallback. Returns false if no fallback applies. */
-  fallBack(code: ErrorCode): boolean {
-    if (this.outcome !== 'notApplied' || this.#fallback?.codes().includes(code) !== true) return false;
-    const { kind, body, decode } = this.#fallback.build();
-    this.#fallback = undefined;
-    this.field = requestFields[kind];
-    this.body = body;
-    this.decode = decode;
-    this.frameBytesMax = framedLengthMax(this);
-    return true;
   }
 
   /** Makes a `session` read linearizable, because after a restore the revision that it waits for may not exist. */

@@ -12,7 +12,7 @@ const LOSS_CODES: ReadonlySet<ErrorCode> = new Set([
 ]);
 /** A global symbol, so that `isLockLost` works across copies of this package. */
 const EVICTED = Symbol.for('@quorate/client/evicted');
-/** Marks a cause that shows that its error is no loss. Release 0.5.0 knows the symbol under this name. */
+/** Marks a cause that shows that its error is no loss. Other copies of this package use the same name. */
 const NO_LOSS = Symbol.for('@quorate/client/key-lease');
 /** The most causes that are followed, because they can form a cycle. */
 const CAUSES_MAX = 8;

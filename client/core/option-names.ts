@@ -2,7 +2,6 @@
 import { wrongType } from './argument-types.js';
 import { createWarningLogger, type Logger, warnOnce } from '../lib/logger.js';
 import { checkDurations } from './durations.js';
-import { invalid } from './numbers.js';
 import { invalidArgument, type QuorateError } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
@@ -111,15 +110,10 @@ export function findUnknownOptions(
   return found;
 }
 
-/** For bad input that a release accepted: logs one warning per `key`, or throws `error` under `strictOptions`. */
+/** Reports bad input that the call can proceed with: logs one warning per `key`, or throws `error` under `strictOptions`. */
 export function warnOrThrow(policy: OptionPolicy, key: string, error: QuorateError): void {
   if (policy.strictOptions) throw error;
   warnOnce(policy.logger, key, error.detail);
-}
-
-/** Checks a boolean option that earlier releases ignored, whatever its value. */
-export function warnUnlessBoolean(policy: OptionPolicy, name: string, value: unknown = false): void {
-  if (typeof value !== 'boolean') warnOrThrow(policy, name, invalid(`${name} must be true or false`, value));
 }
 
 /** Logs one warning per option name, or throws INVALID_ARGUMENT if the client has `strictOptions`. */
@@ -132,8 +126,7 @@ export function reportUnknownOptions(policy: OptionPolicy, options: readonly Unk
 
 /**
  * Checks the option names in `given`. An unknown option that `isRejected` selects throws INVALID_ARGUMENT, and `policy`
- * reports the others. A method must not reject an option that it accepted in a release. A duration that looks like seconds
- * causes a warning.
+ * reports the others. A duration that looks like seconds causes a warning.
  */
 export function checkOptions(
   policy: OptionPolicy,

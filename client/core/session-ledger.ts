@@ -46,11 +46,6 @@ export abstract class LedgerEntry extends WheelEntry {
    */
   refusal: Refusal | undefined;
 
-  /** Whether later writes stay queued until this write has finished, because it may be resubmitted. */
-  get isBarrier(): boolean {
-    return false;
-  }
-
   /** Turns this write into a no-op (a "void") that keeps its sequence number. */
   becomeVoid(): void {
     this.isVoid = true;
@@ -170,16 +165,6 @@ export class SessionLedger<Entry extends LedgerEntry> {
     if (entry.isWrite) this.#freshWrites.push(entry);
     else if (entry.isLongPoll) this.#longPollQueueOf(entry).push(entry);
     else this.#freshReads.push(entry);
-  }
-
-  /** Queues a write that finished without effect as a new write, ahead of all unsent writes. */
-  resubmit(entry: Entry): void {
-    entry.place = 'fresh';
-    entry.sequence = 0;
-    entry.replacedNumber = 0;
-    entry.isVoid = false;
-    entry.refusal = undefined;
-    this.#freshWrites.unshift([entry]);
   }
 
   /** Dequeues and numbers the requests for the next frame. Only the last request can take the frame over `bytesMax`. */
@@ -410,7 +395,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     if (this.#freshWrites.length === 0 || this.#writeRetries.length > 0 || this.#window.isFull) return false;
     const { next } = this.#window;
     const before = this.#open[(next - 1) % this.#open.length];
-    return this.#window.mayFollow(next) || (before?.place === 'inFlight' && !before.isBarrier);
+    return this.#window.mayFollow(next) || before?.place === 'inFlight';
   }
 
   #refusedRead(entry: Entry, refusal: Refusal, now: number): Verdict {

@@ -9,7 +9,7 @@ import { isStaleClaim } from './sql-state.js';
 export interface StaleClaim {
   readonly error: unknown;
   readonly token: number;
-  /** The fence's token. The SQL functions of release 0.8.0 do not name it. */
+  /** The fence's token. Undefined if the SQL function that is installed in the database does not name it. */
   readonly mark: string | undefined;
 }
 

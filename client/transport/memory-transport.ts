@@ -13,9 +13,6 @@ import type {
 /** The in-process transport of an embedded member. It accepts the same calls as a gRPC connection. */
 export type InProcessMember = Pick<Connection, 'unary' | 'stream'>;
 
-/** @deprecated Use {@link InProcessMember}, which is the same type. */
-export type MemberDoor = InProcessMember;
-
 const NOT_THERE: CallStatus = { name: 'UNAVAILABLE', text: 'the connection is closed', wasSent: false };
 const ignore = (): void => undefined;
 

@@ -7,7 +7,7 @@ export interface Heartbeat {
   readonly state: 'serving' | 'stopping' | 'leaderless' | 'lagging';
   /** The longest time between two messages on the stream. */
   readonly intervalMs: number;
-  /** How much of the stream's requests the member has received. Undefined before release 0.5.0. */
+  /** How much of the stream's requests the member has received. */
   readonly receivedBytes?: bigint | undefined;
 }
 

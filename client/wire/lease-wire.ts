@@ -34,7 +34,6 @@ export function randomLeaseId(random: Random): LeaseId {
 
 /** Returns a LeaseGrant request. The TTL is rounded up to whole seconds. Without `id`, the server chooses one. */
 export function leaseGrant(ttlMs: number, id?: LeaseId, outageGraceMs?: number): Request<Granted> {
-  const build = (): Request<Granted> => leaseGrant(ttlMs, id);
   const message = LeaseGrantRequest.fromPartial({
     ID: id === undefined ? 0n : leaseIdNumber(id),
     TTL: BigInt(Math.ceil(Math.min(ttlMs, Number.MAX_SAFE_INTEGER) / 1_000)),
@@ -49,7 +48,6 @@ export function leaseGrant(ttlMs: number, id?: LeaseId, outageGraceMs?: number):
       const { revision } = reader;
       return { id: leaseIdFrom(ID), ttlMs: Number(TTL) * 1_000, revision, hasOutageGrace: storedMs > 0 };
     },
-    ...(outageGraceMs !== undefined && { fallback: { codes: () => ['UNIMPLEMENTED'], isBarrier: () => false, build } }),
   };
 }
 
@@ -60,40 +58,20 @@ export interface RevokeFlags {
   readonly blocked?: true | undefined;
   /** The lease has waiters, and none has timed out, so the cluster does not count their locks as blocked. */
   readonly canceled?: true | undefined;
-  /**
-   * Set for another client's lease. The cluster then applies the lock-delays of the lease's holders. If an older member
-   * prevents that, the function is called, and the lease is revoked without them.
-   */
-  readonly onNoDelay?: (() => void) | undefined;
+  /** The holders may still be working, so the cluster applies their lock-delays. */
+  readonly forced?: true | undefined;
 }
 
 export function leaseRevoke(
   id: LeaseId,
-  { lost, blocked, canceled, onNoDelay }: RevokeFlags = {},
+  { lost, blocked, canceled, forced }: RevokeFlags = {},
 ): Request<{ readonly revision: Revision }> {
-  const forced = onNoDelay && true;
-  const build = (): ReturnType<typeof leaseRevoke> => {
-    onNoDelay?.();
-    return leaseRevoke(id);
-  };
   return {
     kind: 'leaseRevoke',
     isWrite: true,
     body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced, lost, blocked, canceled }).finish()),
     decode: readPut,
-    ...(forced && { fallback: { codes: () => ['UNIMPLEMENTED'], isBarrier: () => false, build } }),
   };
-}
-
-/** Revokes a lease and applies the lock-delays of its holders, or else fails with UNIMPLEMENTED. */
-export function delayingRevoke(
-  id: LeaseId,
-  { lost, blocked, canceled }: RevokeFlags = {},
-): Request<{ readonly revision: Revision }> {
-  const body = bufferFrom(
-    LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true, lost, blocked, canceled }).finish(),
-  );
-  return { kind: 'leaseRevoke', isWrite: true, body, decode: readPut, needsLevel7: true };
 }
 
 /** The result of `client.lease.timeToLive`. */

@@ -1,4 +1,3 @@
-import type { ErrorCode } from '../core/error-code.js';
 import type { Revision } from '../core/ids.js';
 import type { Outcome } from '../core/outcome.js';
 import type { ResponseReader } from './response-reader.js';
@@ -51,7 +50,7 @@ export interface CallTrace {
 /** An encoded request, with the function that decodes its response. */
 export interface Request<Result> {
   readonly kind: RequestKind;
-  /** The session request, if it is not that of `kind`. Released programs may list all kinds, so none can be added. */
+  /** The session request, if it is not that of `kind`. Traces report only `kind`. */
   readonly variant?: RequestVariant;
   /** Whether the request can change state, so that a retry without deduplication could apply it twice. */
   readonly isWrite: boolean;
@@ -65,26 +64,11 @@ export interface Request<Result> {
   readonly isLowPriority?: boolean;
   /** Marks a cleanup whose failure is harmless. It causes no dial, and a closing session does not wait for its retries. */
   readonly isOptional?: boolean;
-  /** Marks a request that members before release 0.4.0 would misread. It fails with UNIMPLEMENTED instead. */
-  readonly needsLevel7?: boolean;
   /** Marks a transaction that requires a lock. */
   readonly isFenced?: boolean;
   /** The W3C `traceparent` of the request's span, which is sent to the member. */
   readonly traceparent?: string | undefined;
   readonly trace?: CallTrace | undefined;
-  readonly fallback?: Fallback<Result>;
   /** Names a part of a transaction that etcd lacks. Such a request must never reach etcd, which may misread it. */
   readonly extension?: string;
-}
-
-/** A write that a session sends in place of another write, if the cluster rejects that write without applying it. */
-export interface Fallback<Result> {
-  /** Returns the errors that trigger the fallback. */
-  readonly codes: () => readonly ErrorCode[];
-  /**
-   * Returns whether later writes wait for the response to the original write, so that they cannot overtake the fallback.
-   * The result, and with it `codes`, changes once the cluster has accepted another write of this kind.
-   */
-  readonly isBarrier: () => boolean;
-  readonly build: () => Request<Result>;
 }

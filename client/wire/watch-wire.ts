@@ -73,7 +73,7 @@ export interface DecodedWatchResponse {
   /** If positive, the watcher was canceled by a compaction, and this is the oldest available revision. */
   readonly compactRevision: Revision;
   readonly cancelReason: string;
-  /** The user and the keys of a denial. etcd and older members send none. */
+  /** The user and the keys of a denial. etcd sends none. */
   readonly cancelDetail: string | undefined;
   /** True if the watcher's next response continues these events. */
   readonly fragment: boolean;

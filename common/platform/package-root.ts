@@ -23,7 +23,7 @@ export function findPackageRoot(moduleUrl: string): PackageRoot | undefined {
   }
 }
 
-/** Returns this release's version, such as "0.2.0", or "unknown" in an application's bundle. */
+/** Returns this release's version, such as "1.2.3", or "unknown" in an application's bundle. */
 export function ownVersion(): string {
   return findPackageRoot(import.meta.url)?.version ?? 'unknown';
 }

@@ -175,8 +175,6 @@ const rwLock: Rows<RwLock> = {
     return () => client.rwLock(fresh()).read();
   },
   write: (client) => () => client.rwLock(BUSY).write(),
-  run: (client) => () => client.rwLock(fresh()).run('write', (grant) => aborted(grant.signal)),
-  tryRun: (client) => () => client.rwLock(fresh()).tryRun('read', (grant) => aborted(grant.signal)),
 };
 
 const semaphore: Rows<Semaphore> = {
@@ -382,7 +380,7 @@ describe('client.close', () => {
   ])('%s', (_name, isSilent) => {
     it.each(rows)('ends a pending call of %s, and leaks no timer or RPC', async (_method, row) => {
       const clock = new CountingClock();
-      const transport = new SilenceableTransport(server.door);
+      const transport = new SilenceableTransport(server.inProcess);
       const client = await connect('m:1', { clock, transport, logger: silentLogger });
       const begin = await row(client);
       transport.isMute = isSilent;

@@ -19,7 +19,7 @@ async function warningsOf(
 ): Promise<readonly string[]> {
   const warnings: string[] = [];
   const logger: Logger = { debug: ignore, info: ignore, warn: (text) => void warnings.push(text), error: ignore };
-  const transport = new MemoryTransport(new Map([['a:1', server.door]]));
+  const transport = new MemoryTransport(new Map([['a:1', server.inProcess]]));
   const client = await connect(endpoint, { ...options, logger, transport });
   await use(client);
   await client.close();
@@ -71,7 +71,7 @@ it('a client warns only once about an option that does not apply to the called m
     const shared = { consistency: 'session', timeout: 5_000, ttl: undefined, requestId: undefined } as const;
     for (let call = 0; call < 3; call += 1) await client.kv.put('k', 'v', shared);
     await client.kv.get('k', shared);
-    const lock = { queue: true, ttl: 5_000 };
+    const lock = { keepFor: 100, ttl: 5_000 };
     for (let call = 0; call < 3; call += 1) await client.mutex('m', lock).run(ignore, lock);
     await client.election('e').lead(ignore, { value: 'v', stopTimeout: 1_000, priority: 1, ttl: 5_000 });
     await client.cron('c', { rule: '0 3 * * *', timezone: 'UTC', ...{ timeZone: 'UTC' } }, ignore);
@@ -79,7 +79,7 @@ it('a client warns only once about an option that does not apply to the called m
   const ignored = [
     'client.kv.put ignores "consistency": its options are prevKv, lease',
     'client.mutex ignores "ttl"',
-    'the mutex ignores "queue"',
+    'the mutex ignores "keepFor"',
     'client.cron ignores "timeZone"',
   ];
   expect(warnings).toEqual(ignored.map((text) => expect.stringContaining(text)));

@@ -141,7 +141,7 @@ export class FakeMember {
   isBlocked = false;
   knowsLeader = true;
   latencyMs = 1;
-  /** The wall-clock time in the member's replies. 0 simulates an older release, which sends none. */
+  /** The wall-clock time in the member's replies. 0 simulates a member that does not know the time yet. */
   wallTimeMs = 0n;
   /** Simulates a large response in transit: `bytesReceived` grows by this much per millisecond. */
   bytesPerMs = 0;

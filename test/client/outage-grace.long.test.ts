@@ -1,4 +1,4 @@
-/** Tests `outageGrace` with real members: in the renewer thread, with etcd, and with members that lack feature level 8. */
+/** Tests `outageGrace` with real members: in the renewer thread, and with etcd. */
 import { resolve } from 'node:path';
 import { describe, it, vi } from 'vitest';
 import type * as Sdk from '../../client/index.js';
@@ -16,7 +16,9 @@ describe.runIf(requirePeer('etcd 3.4', 'quorate')).concurrent('a lease with outa
     { timeout: 600_000 },
     async ({ program, leaseRenewer, warnings }, { expect }) => {
       // Only the build has the script of the renewer thread.
-      const { connect }: typeof Sdk = await import(resolve(import.meta.dirname, '../../client/dist/index.js'));
+      const { connect, whenHeld }: typeof Sdk = await import(
+        resolve(import.meta.dirname, '../../client/dist/index.js')
+      );
       await withCluster({ program }, async (cluster) => {
         const stop = () => Promise.all(cluster.members.map((member) => (member.kill(), member.exited())));
         const start = () => Promise.all(cluster.members.map((member) => member.start()));
@@ -31,7 +33,7 @@ describe.runIf(requirePeer('etcd 3.4', 'quorate')).concurrent('a lease with outa
           await stop();
           await expect.poll(() => lease.state, { timeout: 60_000 }).toBe('atRisk');
           await start();
-          await (lock ?? lease).whenHeld();
+          await whenHeld(lock ?? lease);
           expect(await client.kv.get('present')).toMatchObject({ lease: lease.id });
           expect(warn.mock.calls.filter(([text]) => text.includes('only in this client'))).toHaveLength(warnings);
         } finally {

@@ -23,14 +23,14 @@ describe('a client whose cluster is replaced by an empty one', () => {
   let server: RunningServer;
   const clients: Client[] = [];
   const warnings: string[] = [];
-  const door: InProcessMember = {
-    unary: (...call) => server.door.unary(...call),
-    stream: (...call) => server.door.stream(...call),
+  const inProcess: InProcessMember = {
+    unary: (...call) => server.inProcess.unary(...call),
+    stream: (...call) => server.inProcess.stream(...call),
   };
 
   async function connected(options: ConnectOptions = {}): Promise<Client> {
     const logger = { ...silentLogger, warn: (text: string): void => void warnings.push(text) };
-    const transport = new MemoryTransport(new Map([['m:1', door]]));
+    const transport = new MemoryTransport(new Map([['m:1', inProcess]]));
     const client = await connect('m:1', { ...options, transport, logger });
     clients.push(client);
     return client;
@@ -143,12 +143,15 @@ describe('a client whose cluster is replaced by an empty one', () => {
 });
 
 /** Enables authentication, with a user who has access to the keys that start with "a". */
-async function addUser(name: string, { door }: RunningServer): Promise<void> {
+async function addUser(name: string, { inProcess }: RunningServer): Promise<void> {
   const call = <Request>(method: UnaryMethod<Request, unknown>, request: Request): Promise<void> =>
     new Promise((resolve, reject) => {
       const bytes = encodeMessage(method.requestType, request);
-      door.unary(`/${AuthDefinition.fullName}/${method.name}`, bytes, { metadata: {}, timeoutMs: 5_000 }, (status) =>
-        status.name === 'OK' ? resolve() : reject(new Error(status.text)),
+      inProcess.unary(
+        `/${AuthDefinition.fullName}/${method.name}`,
+        bytes,
+        { metadata: {}, timeoutMs: 5_000 },
+        (status) => (status.name === 'OK' ? resolve() : reject(new Error(status.text))),
       );
     });
   const { userAdd, userGrantRole, roleAdd, roleGrantPermission, authEnable } = AuthDefinition.methods;

@@ -1,6 +1,6 @@
 /**
- * Serves the gRPC API on a `NodeCluster`, for tests that need more control than `quorate/testing` offers: members of
- * different feature levels, a heap limit, a slow disk, faults of single messages, or direct calls of a member's
+ * Serves the gRPC API on a `NodeCluster`, for tests that need more control than `quorate/testing` offers:
+ * a heap limit, a slow disk, faults of single messages, or direct calls of a member's
  * services. All other SDK tests on virtual time use fixture.ts.
  */
 import { type Client, type ConnectOptions, connect, type WithPasswordFile } from '../../client/index.js';

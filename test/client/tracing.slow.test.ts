@@ -209,7 +209,6 @@ const lease: Fields<LeaseEvent> = {
   lease: true,
   ttlMs: true,
   requestedMs: true,
-  askedMs: true,
   remainingMs: true,
   isDisconnected: true,
   outageGraceMs: true,

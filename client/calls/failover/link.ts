@@ -1,6 +1,6 @@
 /**
  * One gRPC stream to one member, with the SDK's liveness rule: a member is serving while its heartbeats report that and
- * its messages arrive on time. etcd and older members send no heartbeats, so their silence counts only while a response
+ * its messages arrive on time. etcd sends no heartbeats, so its silence counts only while a response
  * is pending.
  */
 import { HEARTBEAT_MS, HEARTBEATS_HEADER } from '#common/heartbeats.js';

@@ -67,8 +67,6 @@ export class SessionCaller implements Caller {
   readonly #failover: Failover<Exchange>;
   readonly #keepalive: SessionKeepalive;
   readonly writes: Writes;
-  /** The calls with `needsLevel7` that may be pending. */
-  readonly #level7Calls = new Set<PendingCall>();
   #sessionId = 0n;
   /** The cluster that issued the session. */
   #clusterId = 0n;
@@ -175,7 +173,6 @@ export class SessionCaller implements Caller {
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
       this.#pending.add(call);
       this.#leaderMove.called(call.startedAt);
-      if (request.needsLevel7 === true) this.#level7Calls.add(call);
       const main = isLocalRead(request, seen) ? this.#current?.member : undefined;
       if (main === undefined || !this.#readBalancer.take(call, main)) this.#submit(call);
     });
@@ -400,7 +397,6 @@ export class SessionCaller implements Caller {
     // While a frame is being sent, new requests accumulate for the next frame.
     if (this.#current === undefined || this.#successor !== undefined || this.#isSending) return;
     const now = this.#clock.now();
-    this.#refuseForOlderMember();
     this.#options.renewals.beforeFrame?.(now);
     // Number the Cancel requests first, because request numbers must increase within a stream.
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
@@ -420,14 +416,6 @@ export class SessionCaller implements Caller {
       this.#isSending = false;
       if (this.#ledger.waitingCount > 0) this.#flush();
     });
-  }
-
-  /** Heartbeats came with feature level 7. */
-  #refuseForOlderMember(): void {
-    for (const call of this.#level7Calls) {
-      if (call.place === 'over' || (call.isVoid && call.refusal === undefined)) this.#level7Calls.delete(call);
-      else if (this.#current?.heartbeat === undefined) this.#giveUp(call, 'UNIMPLEMENTED', 'the member is too old');
-    }
   }
 
   #flushWhenAllowed(now: number): void {
@@ -532,7 +520,6 @@ export class SessionCaller implements Caller {
   #refuse(call: PendingCall, refusal: Refusal): void {
     const { code, detail } = codeOfFailure(refusal);
     this.#options.history.saw(refusal.revision);
-    if (call.fallBack(code)) this.#ledger.resubmit(call);
-    else this.#pending.reject(call, code, detail);
+    this.#pending.reject(call, code, detail);
   }
 }

@@ -39,7 +39,6 @@ import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
 import { isTimeout, queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
-import { throwAsUnsupported } from './unsupported-mode.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
@@ -428,8 +427,7 @@ export async function queued(
     (options) => early?.receive(options) ?? caller.call(acquireRequest(deps, attempt, lease?.id), options),
   );
   spec.turn?.pass();
-  const option = spec.steal === true ? 'steal' : spec.expiry && 'duration';
-  const place = await (option === undefined ? sent : sent.catch(throwAsUnsupported(option)));
+  const place = await sent;
   attempt.mayExist = true;
   attempt.leave();
   if (place.place === 0) return undefined;

@@ -1,6 +1,6 @@
 /**
  * Waits until a lock request is granted, wanted or lost. The member subscribes the session to the event and sends a
- * notice, so a wait occupies no request. A member of an older release treats the same request as a long poll.
+ * notice, so a wait occupies no request.
  */
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { GrantNotices } from '../../calls/session/grant-notices.js';

@@ -24,12 +24,12 @@ export interface ExpiryOptions {
 /** The options that only a renewed lock can honor. */
 const LEASE_OPTIONS = ['ttl', 'lease', 'outageGrace', 'releaseOnDisconnect'] as const;
 
-/** Returns whether `options` request an expiring lock. A `duration` of null only causes a warning, as in earlier releases. */
+/** Returns whether `options` request an expiring lock. A `duration` of null only causes a warning. */
 export function hasDuration(options: ExpiryOptions | null): boolean {
   return options?.duration !== undefined && options.duration !== null;
 }
 
-/** Returns `options` without `owner`, which has no effect without `duration`. Earlier releases accepted it with a warning. */
+/** Returns `options` without `owner`, which has no effect without `duration`. */
 export function withoutOwner<Options extends ExpiryOptions>(
   policy: OptionPolicy,
   { owner, ...others }: Options,

@@ -3,7 +3,7 @@ import type { Lease } from '../../api/lease.js';
 import { withDrift } from '../../api/lease-revoker.js';
 import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
-import { defineWhenHeld, whenHeld } from '../../api/when-held.js';
+import { whenHeld } from '../../api/when-held.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { nextSerial, originOf, withOrigin } from '../../core/error-origin.js';
@@ -214,10 +214,9 @@ export class Grant implements AsyncDisposable {
     }
   }
 
-  /** @deprecated Use the function `whenHeld(lock, options)`, which is typed. */
-  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
-  static {
-    defineWhenHeld(this.prototype, (lock, options) => whenConfirmed(lock.#lease, lock, options, lock.#watching.signal));
+  /** @internal Implements the function `whenHeld`. */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return whenConfirmed(this.#lease, this, options, this.#watching.signal);
   }
 
   /**
@@ -238,7 +237,7 @@ export class Grant implements AsyncDisposable {
    * other branch ran, or the error has the outcome `notApplied`. After any other error, `signal` aborts and the client
    * releases the lock in the background, after its `lockDelay`.
    *
-   * On older clusters, and for a lock that `keepFor` may cache, `commit` calls {@link Grant.release} after the writes.
+   * For a lock that `keepFor` may cache, `commit` calls {@link Grant.release} after the writes.
    *
    * @example
    * ```ts

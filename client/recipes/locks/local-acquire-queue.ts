@@ -1,4 +1,4 @@
-/** Queues the acquire calls of one mutex object in call order (the `queue` option). */
+/** Queues the acquire calls of one mutex object in call order, for `keepFor` with `waitForOwnLocks`. */
 import { createDeferred } from '#common/deferred.js';
 import { BLOCKED_MS } from '#common/work-outcomes.js';
 import { KeyedQueue } from '../../calls/keyed-queue.js';

@@ -39,14 +39,9 @@ export interface MutexOptions {
    * lock held. Default: 0, no caching.
    */
   readonly keepFor?: number;
-  /**
-   * Queues concurrent acquires on this object in call order, instead of rejecting with GRANT_OWNED. Default: false.
-   * @deprecated Connect with `waitForOwnLocks: true`, which has that effect on every lock.
-   */
-  readonly queue?: boolean;
 }
 
-const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
+const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true };
 const OWNER_WORDS = 4;
 
 /**
@@ -77,12 +72,12 @@ export class Mutex {
   /** @internal */
   constructor(deps: LockDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
     checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
-    const { keepFor = 0, queue = false } = options;
+    const { keepFor = 0 } = options;
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
     this.#waitsForOwn = deps.waitForOwnLocks === true && target === 'mutex';
     // A waiter in the cluster would end the caching.
-    this.#queue = queue || (this.#waitsForOwn && keepFor > 0) ? new LocalAcquireQueue(deps) : undefined;
+    this.#queue = this.#waitsForOwn && keepFor > 0 ? new LocalAcquireQueue(deps) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
     const spec = { target, names: sorted, mode: 'exclusive' } as const;
     const cache = keepFor > 0 ? new CachedLock(deps, keepFor) : undefined;
@@ -93,8 +88,8 @@ export class Mutex {
   /**
    * Waits for the lock, even through an outage of the cluster.
    *
-   * Rejects with GRANT_OWNED inside a `run` of the same lock, or if this object already holds or awaits the lock and
-   * has no `queue`, unless the client has `waitForOwnLocks`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease`
+   * Rejects with GRANT_OWNED inside a `run` of the same lock, or if this object already holds or awaits the lock,
+   * unless the client has `waitForOwnLocks`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease`
    * ends, or with DEADLINE_EXCEEDED or CANCELED. For a lock that expires, see {@link ExpiryOptions}.
    */
   async acquire(options: AcquireOptions & ExpiryOptions = {}): Promise<Grant> {
@@ -173,7 +168,7 @@ export class Mutex {
       return this.#track(warnOfSelfDeadlock(this.#deps, spec, acquiring));
     }
     assertNotHeld(this.#deps, spec);
-    return this.#track(this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy)));
+    return this.#track(this.#reentrancy.take('exclusive', () => take(copy)));
   }
 
   /** An expiring lock belongs to its owner ID, so neither this object nor an enclosing callback keeps track of it. */

@@ -30,7 +30,7 @@ export function keysOf(names: readonly Buffer[]): readonly string[] {
 /** Throws GRANT_OWNED if an enclosing `run` call holds one of the locks, because waiting for it would deadlock. */
 export function assertNotHeld(deps: GrantDeps, { names, target }: GrantSpec): void {
   if (enclosingGrants(deps, keysOf(names)).every(({ state }) => state === 'released')) return;
-  const hint = target === 'mutex' || target === 'rwLock' ? `. ${WAIT_HINT}` : '';
+  const hint = target === 'mutex' ? `. ${WAIT_HINT}` : '';
   throw new QuorateError('GRANT_OWNED', {
     detail: `the code inside run() already holds this lock: use the grant that run() passes to it${hint}`,
   });

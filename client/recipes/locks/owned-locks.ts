@@ -7,7 +7,6 @@ import { grantExtend, grantReleaseOwned } from '../../wire/grant-wire.js';
 import type { EventDeps } from './await-event.js';
 import { checkOwner, durationOf } from './expiry-options.js';
 import { earlierOf, type LockDuration, type Validity, validityFor } from './lock-duration.js';
-import { throwAsUnsupported } from './unsupported-mode.js';
 
 /** Options of `releaseLock`. */
 export interface ReleaseLockOptions extends CallOptions {
@@ -80,7 +79,7 @@ export class OwnedLocks {
       this.#shortenRequested(key, requested.validity);
       handle?.duration.extending(requested.validity);
       const request = grantExtend(name, owner, durationMs);
-      const token = await this.#deps.caller.call(request, options).catch(throwAsUnsupported('duration'));
+      const token = await this.#deps.caller.call(request, options);
       if (token === handle?.token) handle.duration.extended(requested.validity);
       else handle?.duration.lease.end('it was removed in the cluster');
       return token > 0;
@@ -98,7 +97,7 @@ export class OwnedLocks {
     const key = keyOf(name, owner);
     this.#shortenRequested(key, validityFor(this.#deps.clock, 0));
     this.#handles.get(key)?.duration.lease.end('releaseLock was called');
-    return this.#deps.caller.call(grantReleaseOwned(name, owner), options).catch(throwAsUnsupported('duration'));
+    return this.#deps.caller.call(grantReleaseOwned(name, owner), options);
   }
 
   #shortenRequested(key: string, validity: Validity): void {

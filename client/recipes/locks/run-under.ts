@@ -1,9 +1,9 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
 import { whenHeld } from '../../api/when-held.js';
-import { type ProgressOptions, progressTimeoutOf } from '../../api/progress.js';
+import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
-import { warnUnlessBoolean } from '../../core/option-names.js';
+import { checkBoolean } from '../../core/numbers.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { BackgroundReleases } from './background-releases.js';
@@ -153,10 +153,10 @@ function toAcquireOptions(deps: RunDeps, { body, options }: RunCall<unknown>): A
     options.stopTimeout !== undefined || options.progressTimeout !== undefined || options.waitForRelease !== undefined;
   if (!hasRunOptions) return options;
   const { stopTimeout, progressTimeout, waitForRelease, ...others } = options;
-  warnUnlessBoolean(deps, 'waitForRelease', waitForRelease);
+  checkBoolean('waitForRelease', waitForRelease);
   checkStopTimeout(stopTimeout);
   warnIfSeconds(deps.logger, 'a lock', 'stopTimeout', stopTimeout);
-  progressTimeoutOf(deps, options);
+  checkProgressTimeout(progressTimeout);
   warnIfSeconds(deps.logger, 'a lock', 'progressTimeout', progressTimeout);
   return others;
 }
@@ -171,7 +171,7 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
   // The watchdog starts outside the task's async context, which the abort listeners of a stall would otherwise inherit.
   const watch = (start: () => Promise<Result>): Promise<Result> => {
     if (options.progressTimeout === undefined) return start();
-    const limit = { progressTimeout: progressTimeoutOf(deps, options), task, blocksCaller: abandon === undefined };
+    const limit = { progressTimeout: options.progressTimeout ?? Infinity, task, blocksCaller: abandon === undefined };
     return Promise.resolve(runWithProgressTimeout(deps, grant, limit, start));
   };
   const callBody = (): Promise<Result> | Result => call.body(grant);

@@ -1,6 +1,6 @@
 import { ownCopy } from '#common/own-copy.js';
 import type { Op } from '../../api/txn.js';
-import { defineWhenHeld, whenHeld } from '../../api/when-held.js';
+import { whenHeld } from '../../api/when-held.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { defineHolder, holderOf } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
@@ -15,8 +15,8 @@ import { traceFailure } from '../runtime/callback-trace.js';
 import type { Grant, GrantState } from './grant.js';
 import { reportFailedTerm } from './term-report.js';
 
-/** One period of leadership, which is unrelated to Raft terms. The client's terms have the type {@link FullTerm}. */
-export class Term {
+/** One period of leadership, which is unrelated to Raft terms. */
+export class Term implements AsyncDisposable {
   readonly #grant: Grant;
   /** Only the term of a callback has a `signal` that can abort before the loss. */
   readonly #ending: AbortController | undefined;
@@ -45,17 +45,10 @@ export class Term {
   }
   /**
    * Aborts only when the leadership is lost, or has been resigned for a new campaign after an error. Pass it to calls that
-   * should finish while the client closes. Always set; optional here so that older fakes compile, and required in {@link FullTerm}.
+   * should finish while the client closes.
    */
-  declare readonly lostSignal?: AbortSignal;
-  static {
-    // TypeScript has no optional getters.
-    Object.defineProperty(this.prototype, 'lostSignal', {
-      configurable: true,
-      get(this: Term) {
-        return this.#grant.signal;
-      },
-    });
+  get lostSignal(): AbortSignal {
+    return this.#grant.signal;
   }
   /**
    * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
@@ -84,10 +77,9 @@ export class Term {
   assertHeld(): void {
     this.#grant.assertHeld();
   }
-  /** @deprecated Use the function `whenHeld(term, options)`, which is typed. */
-  declare whenHeld?: any; // oxlint-disable-line typescript/no-explicit-any -- See `defineWhenHeld`.
-  static {
-    defineWhenHeld(this.prototype, (term, options) => whenHeld(term.#grant, options));
+  /** @internal Implements the function `whenHeld`. */
+  whenHeld(options: CallOptions = {}): Promise<void> {
+    return whenHeld(this.#grant, options);
   }
   /** Publishes a new value to observers. Rejects with GRANT_LOST or GRANT_NOT_FOUND if the term has ended. */
   proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
@@ -105,7 +97,7 @@ export class Term {
   releaseOp(): Op<undefined> {
     return this.#grant.releaseOp();
   }
-  /** @internal @hidden Published by `FullTerm`. */
+  /** Resigns at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.resign();
   }
@@ -160,15 +152,8 @@ export class Term {
   }
 }
 
-/** The term that `lead` and `campaign` provide: a {@link Term} with the members that a fake of that type may omit. */
-export interface FullTerm extends Term {
-  /** See {@link Term.lostSignal}. */
-  readonly lostSignal: AbortSignal;
-  /** @deprecated Use the function `whenHeld(term, options)`. */
-  readonly whenHeld: (options?: CallOptions) => Promise<void>;
-  /** Resigns at the end of an `await using` block. */
-  [Symbol.asyncDispose](): Promise<void>;
-}
+/** An alias of {@link Term}. */
+export type FullTerm = Term;
 
 /** Checks and copies the value that a leader publishes. */
 export function valueFrom(value: Bytes): Buffer {

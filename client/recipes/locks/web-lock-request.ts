@@ -14,9 +14,9 @@ export interface WebLock extends Grant {
   readonly name: string;
   /**
    * The client's `namespace` followed by `name`. Claim this name in a fence if several namespaces share one database. A
-   * namespace that is not UTF-8 appears in hexadecimal. Always set; optional so that older fakes compile.
+   * namespace that is not UTF-8 appears in hexadecimal.
    */
-  readonly qualifiedName?: string;
+  readonly qualifiedName: string;
   readonly mode: LockMode;
 }
 

@@ -6,10 +6,10 @@ export function checkFunction(what: string, value: unknown): void {
   if (typeof value !== 'function') throw invalid(`${what} must be a function`, value);
 }
 
-/** Rejects a name that is not a string. One with its own text, such as a number, worked in a release and only warns. */
+/** Rejects a name that is not a string. A number only causes a warning. */
 export function checkStringName(policy: OptionPolicy, what: string, name: unknown): void {
   if (typeof name === 'string') return;
   const error = invalid(`${what} must be a string`, name);
-  if (name === undefined || name === null || name.toString === Object.prototype.toString) throw error;
+  if (typeof name !== 'number') throw error;
   warnOrThrow(policy, what, error);
 }

@@ -1,6 +1,5 @@
-import { addition } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { QuorateError } from '../../core/quorate-error.js';
+import { QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import type { RecipeDeps } from './range-mirror.js';
 
 /** Returns the cluster's quorum clock. Throws UNAVAILABLE if no member has sent it yet. */
@@ -14,11 +13,6 @@ export function knownTime({ memberTime }: RecipeDeps): number {
 /** Reads `key`, because every response carries the time. Rejects like {@link knownTime}, so the caller should retry. */
 export async function fetchTime(deps: RecipeDeps, key: string, options: CallOptions): Promise<number> {
   await deps.kv.get(key, options);
-  // A release that never sends the time rejects this addition with UNSUPPORTED. Its bound prevents a write.
-  if (deps.memberTime() === undefined)
-    await deps
-      .txn()
-      .then(addition(key, 1, { max: 0 }, true))
-      .commit(options);
+  if (!deps.isExactlyOnce()) throw unsupportedByEtcd("the cluster's clock");
   return knownTime(deps);
 }

@@ -3,7 +3,6 @@ import type { WorkOutcome } from '@quorate/proto/quorate/v1/report.js';
 import { OUTCOMES_MAX } from '#common/work-outcomes.js';
 import type { AdminRpc } from '../../admin/rpc.js';
 import type { ClientState } from '../../calls/caller.js';
-import { isQuorateError } from '../../core/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { REPORT_SERVICE } from '../../wire/report-wire.js';
@@ -27,8 +26,6 @@ export const REPORT_INTERVAL_MS = 3_000;
 export const BACKLOG_INTERVAL_MS = 1_000;
 /** The most requests per interval that `sendSoon` adds to the regular one. */
 export const EARLY_REQUESTS_MAX = 4;
-/** The pause after a member of an older release has rejected a request. */
-const UNSUPPORTED_PAUSE_MS = 60_000;
 
 export class ReportSender {
   readonly #deps: ReportSenderDeps;
@@ -76,9 +73,9 @@ export class ReportSender {
     const hasBacklog = this.#queue.size() > OUTCOMES_MAX;
     this.#request().then(
       () => this.#pause(hasBacklog ? BACKLOG_INTERVAL_MS : REPORT_INTERVAL_MS),
-      (error: unknown) => {
+      () => {
         this.#hasFailed = true;
-        this.#pause(isQuorateError(error, 'UNIMPLEMENTED') ? UNSUPPORTED_PAUSE_MS : REPORT_INTERVAL_MS);
+        this.#pause(REPORT_INTERVAL_MS);
       },
     );
   }

@@ -10,9 +10,9 @@ it.each<[string, (rpc: Client['admin']['rpc']) => Promise<unknown>]>([
   ['Range request has the wrong type', (rpc) => rpc.read(KVDefinition, 'range', { key: 'a' as never })],
   ['watch is a streaming method', (rpc) => rpc.read(WatchDefinition, 'watch', {})],
   ['start must be a function', (rpc) => rpc.stream(WatchDefinition, 'watch', {} as never, undefined as never).next()],
-  ['DeleteRange ignores "range_end"', (rpc) => rpc.write(KVDefinition, 'deleteRange', { range_end: '' } as never)],
+  ['DeleteRange has no field "range_end"', (rpc) => rpc.write(KVDefinition, 'deleteRange', { range_end: '' } as never)],
 ])('admin.rpc rejects bad input: %s', async (message, call) => {
-  const { admin } = await (await startCluster()).connect('a', { strictOptions: true });
+  const { admin } = await (await startCluster()).connect('a', { strictOptions: false });
   const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };
   await expect(call(admin.rpc)).rejects.toMatchObject(expected);
 });

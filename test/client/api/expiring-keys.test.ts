@@ -156,12 +156,6 @@ describe('writing a key with the `ttl` option', () => {
     },
   );
 
-  it('recognizes its shared lease by the decimal ID that a member of 0.1.0+ab26b6b reports', async () => {
-    const write = putOnMissingLease(true, (lease) => `lease ${BigInt(`0x${lease}`)}`);
-    await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: true });
-    expect(await write.catch(isLockLost)).toBe(false);
-  });
-
   it("reports a loss if the application's own lease in the same transaction has ended", async () => {
     const { cluster, client } = await startWithClients();
     const { id } = await client.lease.grant({ ttl: 60_000 });

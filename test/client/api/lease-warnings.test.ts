@@ -51,7 +51,7 @@ describe('the default logger', () => {
   });
 });
 
-it('the leaseGranted diagnostics event reports the requested TTL in both requestedMs and the deprecated askedMs', async () => {
+it('the leaseGranted diagnostics event reports the requested TTL', async () => {
   const events: unknown[] = [];
   const record = (event: unknown): void => void events.push(event);
   const cluster = await startCluster();
@@ -59,5 +59,5 @@ it('the leaseGranted diagnostics event reports the requested TTL in both request
   subscribe('quorate:lease', record);
   await client.lease.grant({ ttl: 4_500 }).finally(() => unsubscribe('quorate:lease', record));
   await cluster.advanceUntil(client.close());
-  expect(events).toMatchObject([{ kind: 'leaseGranted', requestedMs: 4_500, askedMs: 4_500 }]);
+  expect(events).toMatchObject([{ kind: 'leaseGranted', requestedMs: 4_500 }]);
 });

@@ -261,7 +261,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
   },
   RwLock: {
     create: ({ client, name }) => client.rwLock(name),
-    calls: () => ({ read: [CALL], write: [CALL], run: ['read', idle, RUN], tryRun: ['write', idle, CALL] }),
+    calls: () => ({ read: [CALL], write: [CALL] }),
   },
   Semaphore: {
     create: ({ client, name }) => client.semaphore(name, { permits: 1 }),

@@ -22,7 +22,7 @@ describe('LeaseBinding', () => {
     expect(binding.isBroken).toBe(true);
   });
 
-  it('binds to one stream under an older leader, and stays broken until a newer renewal succeeds', () => {
+  it('binds to one stream if the epoch allows no pair, and stays broken until a newer renewal succeeds', () => {
     const { binding, epochs } = bound('3.1');
     binding.broke(MAIN);
     binding.answered(SPARE, 2n, '3.1');

@@ -14,7 +14,7 @@ it('the SDK estimates the server time from the latest server timestamp and its o
   const time = new MemberTime();
   time.update(noon, 1_000);
   expect([time.wallTime(1_000), time.wallTime(3_601_000)]).toEqual([noon, noon + 3_600_000]);
-  // An older member sends 0, which leaves the estimate unchanged.
+  // A member that does not know the time yet sends 0, which leaves the estimate unchanged.
   time.update(0, 2_000);
   expect(time.wallTime(3_000)).toBe(noon + 2_000);
   // The next member's clock is behind.

@@ -14,7 +14,7 @@ export class Gateway implements Transport {
   readonly streams = new Set<{ readonly method: string; readonly member: string; dropsRequests: boolean }>();
   /** Chooses the member behind the balancer. */
   pick: (method: string) => string;
-  /** If false, the members behave like a release without heartbeats. */
+  /** If false, the members send no heartbeats, like etcd. */
   hasHeartbeats = true;
   /** The option of the latest connection. */
   expectsHeartbeats: boolean | undefined;

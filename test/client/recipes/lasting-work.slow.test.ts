@@ -109,10 +109,10 @@ describe('lead with restart', () => {
     expect(logged.join()).not.toContain('campaigns again');
   });
 
-  it('warns of a value that is no boolean', async () => {
-    const { client, logged } = await setUp();
-    await expect(client.election('e').lead(fail, { restart: 'always' as never })).rejects.toThrow('no database');
-    expect(logged).toEqual([expect.stringMatching(/restart .*always/)]);
+  it('rejects a value that is no boolean', async () => {
+    const { client } = await setUp();
+    const leading = client.election('e').lead(fail, { restart: 'always' as never });
+    await expect(leading).rejects.toThrow(/^INVALID_ARGUMENT.*restart .*always/);
   });
 });
 

@@ -367,11 +367,7 @@ describe('isLive', () => {
     expect(isLive(new Proxy(a, { get }))).toBe(true);
   });
 
-  it('is true for a fake of a client', () => {
-    expect(isLive({ state: 'connected' })).toBe(true);
-  });
-
-  it.each([undefined, null, {}, Promise.resolve()])('rejects %o', (client) => {
+  it.each([undefined, null, {}, { state: 'connected' }, Promise.resolve()])('rejects %o', (client) => {
     expect(() => isLive(client as never)).toThrow(/INVALID_ARGUMENT: isLive takes a client/);
   });
 });

@@ -168,7 +168,7 @@ describe("the decoder of response frames on the SDK's session stream", () => {
 
   it.each([
     ['a member that sends its time', { wallTimeMs: 1_767_268_800_123n }, 1_767_268_800_123],
-    ['an older member', {}, 0],
+    ['a member without a time', {}, 0],
   ])("returns the frame's timestamp, or 0 if it has none (sender: %s)", (_name, fields, wallTime) => {
     const numbers: number[] = [];
     const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }], ...fields } });

@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { whenHeld } from '../../../../client/index.js';
 import { leaseIdNumber } from '../../../../client/core/ids.js';
 import type * as Sdk from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
@@ -31,5 +32,5 @@ it('a renewal in the worker thread does not confirm a lock after an outage', { t
   for (let renewal = 0; renewal < 2; renewal += 1) await expect.poll(renewedAt, WAIT).toBeGreaterThan(renewedAt());
   expect(() => lock.assertHeld()).toThrow('LEASE_AT_RISK');
   resume.mockRestore();
-  await lock.whenHeld();
+  await whenHeld(lock);
 });

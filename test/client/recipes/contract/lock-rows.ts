@@ -51,7 +51,7 @@ export const lockRows = {
     subscriptions: {},
   },
   multiLock: {
-    create: (client, name, extra) => client.multiLock(['y', name], extra),
+    create: (client, name, extra) => callUntyped(client, 'multiLock', ['y', name], extra),
     calls: { 'mutex.acquire': (client) => (options) => client.multiLock(['x', 'y']).acquire(options) },
     run: (client, callback, options) => client.multiLock(['x', 'y']).run(callback, options),
     writeDate: null,

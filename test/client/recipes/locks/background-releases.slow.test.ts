@@ -40,7 +40,6 @@ describe.each<[string, Run]>([
   ['mutex.run', (client, body, options) => client.mutex('a').run(body, options)],
   ['mutex.tryRun', (client, body, options) => client.mutex('a').tryRun(body, options)],
   ['multiLock.run', (client, body, options) => client.multiLock(['a', 'b']).run(body, options)],
-  ['rwLock.run', (client, body, options) => client.rwLock('a').run('write', body, options)],
   ['semaphore.run', (client, body, options) => client.semaphore('a', { permits: 1 }).run(body, options)],
 ])('%s', (_, run) => {
   it('skips the wait for its release only with waitForRelease: false', async () => {
@@ -51,10 +50,9 @@ describe.each<[string, Run]>([
     expect(warnings).toEqual([]);
   });
 
-  it.each(['false', 0, null] as never[])('warns of waitForRelease: %j, and waits', async (waitForRelease) => {
-    const { waitAfter, warnings } = await start(1, { strictOptions: false });
-    expect(await waitAfter(noop, { waitForRelease }, run)).toBeGreaterThan(0);
-    expect(warnings).toEqual([expect.stringContaining('waitForRelease must be true or false')]);
+  it.each(['false', 0, null] as never[])('rejects waitForRelease: %j', async (waitForRelease) => {
+    const { waitAfter } = await start(1, { strictOptions: false });
+    await expect(waitAfter(noop, { waitForRelease }, run)).rejects.toThrow('waitForRelease must be true or false');
   });
 });
 

@@ -79,14 +79,15 @@ it('client.close takes about one timeout in total if a lock callback hangs and t
 });
 
 it('client.close rejects the calls in the queue of a mutex instead of starting their callbacks', async () => {
-  const { cluster, client, other, sleep } = await startWithClients();
+  const { cluster, other, sleep } = await startWithClients();
+  const client = await cluster.connect('own', { namespace: 'app/', waitForOwnLocks: true });
   const seen: string[] = [];
   const work = (name: string, ms: number) => async (): Promise<void> => {
     seen.push(`${name} begins`);
     await sleep(ms);
     seen.push(`${name} ends`);
   };
-  const queue = client.mutex('m', { queue: true });
+  const queue = client.mutex('m', { keepFor: 1 });
   const running = [
     client.mutex('n').run(work('other', 2_000)),
     queue.run(work('a', 1_000)),

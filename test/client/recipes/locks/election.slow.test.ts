@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, type FullTerm, put, QuorateError } from '../../../../client/index.js';
+import { type Client, type FullTerm, put, QuorateError, whenHeld } from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { aborted, errorOf, startCluster } from '../../fixture.js';
 
@@ -83,7 +83,7 @@ describe('election.campaign', () => {
     await cluster.advance(20_000);
     expect(term.state).toBe('jeopardy');
     cluster.restart('m1');
-    await cluster.advanceUntil(term.whenHeld());
+    await cluster.advanceUntil(whenHeld(term));
     expect((await cluster.advanceUntil(election.leader()))?.term).toBe(term.token);
   });
 

@@ -1,12 +1,9 @@
 /** Tests the ways in which a lock can end, beyond the rules that `contract.slow.test.ts` checks for every recipe. */
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { createDeferred } from '../../../../common/deferred.js';
 import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.js';
 import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.js';
-import { silentLogger } from '../../../../client/lib/logger.js';
-import { FEATURES } from '../../../../server/node/options.js';
-import { SdkCluster } from '../../sdk-cluster.js';
 
 const lockDelay = 20_000;
 const ignore = (): void => undefined;
@@ -63,35 +60,17 @@ describe('an unreleased lock with a lockDelay', () => {
     expect(cluster.now - (await lostAt)).toBeGreaterThanOrEqual(lockDelay);
   });
 
-  it('can be revoked by another client while a member runs an older release', async () => {
-    const cluster = new SdkCluster(3);
-    onTestFinished(() => cluster.nodes.stopAll());
-    cluster.nodes.releaseOf = (id) => (id === 3n ? { ...FEATURES, known: 6 } : FEATURES);
-    await cluster.startAll();
-    const warnings: string[] = [];
-    const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
-    const [client, other] = [await cluster.connect(), await cluster.connect({ name: 'other', logger })];
-    const lease = await cluster.run(client.lease.grant({ ttl: 60_000 }));
-    await cluster.run(client.mutex('m').acquire({ lease, lockDelay }));
-    await cluster.run(other.lease.revoke(lease.id));
-    expect(await cluster.run(other.lease.timeToLive(lease.id))).toMatchObject({ remainingMs: undefined });
-    expect(warnings).toEqual([expect.stringContaining('without its lock-delay')]);
-  });
-
-  it('frees the keys and other locks of a closed client while a member runs an older release', async () => {
-    const cluster = new SdkCluster(3);
-    onTestFinished(() => cluster.nodes.stopAll());
-    cluster.nodes.releaseOf = (id) => (id === 3n ? { ...FEATURES, known: 6 } : FEATURES);
-    await cluster.startAll();
-    const [client, other] = [await cluster.connect(), await cluster.connect({ name: 'other' })];
-    const lease = await cluster.run(client.lease.grant({ ttl: 60_000 }));
-    await cluster.run(client.mutex('m').acquire({ lease, lockDelay }));
-    await cluster.run(client.mutex('plain').acquire({ lease }));
-    await cluster.run(client.kv.put('k', 'v', { lease }));
-    await cluster.run(client.close());
-    expect(await cluster.run(other.kv.get('k'))).toBeNull();
-    expect(await cluster.run(other.mutex('plain').tryAcquire())).not.toBeNull();
-    expect(await cluster.run(other.mutex('m').tryAcquire())).toBeNull();
+  it.each(['close', 'giveUp'])('frees the keys and other locks of a closed client or lost lease: %s', async (end) => {
+    const { cluster, client, other } = await startWithClients();
+    const lease = await client.lease.grant({ ttl: 60_000 });
+    await client.mutex('m').acquire({ lease, lockDelay });
+    await client.mutex('plain').acquire({ lease });
+    await client.kv.put('k', 'v', { lease });
+    void (end === 'close' ? client.close() : lease.giveUp());
+    await cluster.advance(1_000);
+    expect(await other.kv.get('k')).toBeNull();
+    expect(await other.mutex('plain').tryAcquire()).not.toBeNull();
+    expect(await other.mutex('m').tryAcquire()).toBeNull();
   });
 
   it('is not granted without its delay if its lease is revoked by ID during the acquire', async () => {
@@ -300,8 +279,9 @@ describe('a closing client', () => {
   });
 
   it('rejects the calls in the queue of a mutex at once, except those of a running callback', async () => {
-    const { cluster, client, sleep } = await startWithClients();
-    const mutex = client.mutex('m', { queue: true });
+    const { cluster, sleep } = await startWithClients();
+    const client = await cluster.connect('own', { namespace: 'app/', waitForOwnLocks: true });
+    const mutex = client.mutex('m', { keepFor: 1 });
     void mutex.run(() => sleep(2_000));
     const outside = mutex.acquire().catch((error: unknown) => error);
     const nested = client.mutex('outer').run(() => mutex.run(() => 'ran'));

@@ -328,7 +328,7 @@ describe('the options', () => {
     ['lead', (caller) => caller.election('a').lead(outlast, duration)],
     ['run, if it is null', (caller) => caller.mutex('a').run(outlast, noDuration)],
     ['tryRun, if it is null', async (caller) => (await caller.mutex('a').tryRun(outlast, noDuration)).result],
-  ])('warn of a duration that 0.9.0 has ignored too, and strictOptions rejects it: %s', async (_, call) => {
+  ])('warn of a duration that they ignore, and strictOptions rejects it: %s', async (_, call) => {
     const strict = await cluster.connect('strict', { strictOptions: true });
     expect(await resultOf(call(strict))).toEqual(withCode('INVALID_ARGUMENT', '"duration"'));
     expect(await resultOf(call(client))).toBe(true);

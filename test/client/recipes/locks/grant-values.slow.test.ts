@@ -20,7 +20,10 @@ const increment = (client: Client) => (lock: Grant | Term) =>
 const kinds: Record<string, Run> = {
   mutex: (client, body, options) => client.mutex('m').run(body, options),
   multiLock: (client, body, options) => client.multiLock(['a', 'm']).run(body, options),
-  rwLock: (client, body, options) => client.rwLock('m').run('write', body, options),
+  rwLock: async (client, body, options) => {
+    await using lock = await client.rwLock('m').write(options);
+    return await body(lock);
+  },
   semaphore: (client, body, options) => client.semaphore('m', { permits: 1 }).run(body, options),
   'client.locks': (client, body, options) => client.locks.request('m', options, body),
   election: (client, body, options) => client.election('m').lead(body, options),

@@ -104,9 +104,10 @@ describe('a mutex', () => {
     await lock.release();
   });
 
-  it('runs concurrent calls on one object in FIFO order with queue: true', async () => {
+  it('runs concurrent calls on one object in FIFO order with keepFor and waitForOwnLocks', async () => {
     const name = fresh();
-    const mutex = one.mutex(name, { queue: true, keepFor: 60_000 });
+    await using own = await connect(server, { timeout: 60_000, waitForOwnLocks: true });
+    const mutex = own.mutex(name, { keepFor: 60_000 });
     const before = await grants.changes();
     const order: number[] = [];
     const runs = Array.from({ length: 20 }, (_, place) =>

@@ -157,8 +157,9 @@ describe('wantedSignal', () => {
   });
 
   it('aborts for a call in the queue of the same mutex object', async () => {
-    const { client } = await startWithClients();
-    const mutex = client.mutex('m', { queue: true });
+    const { cluster } = await startWithClients();
+    const client = await cluster.connect('own', { namespace: 'app/', waitForOwnLocks: true });
+    const mutex = client.mutex('m', { keepFor: 1_000 });
     const lock = await mutex.acquire();
     const { wantedSignal } = lock;
     expect(await mutex.tryAcquire()).toBeNull();

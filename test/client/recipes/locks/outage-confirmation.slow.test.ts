@@ -1,5 +1,6 @@
 /** Tests the confirmation of locks with `outageGrace` after a rollback of all disks, and with few permissions. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { whenHeld } from '../../../../client/index.js';
 import { z } from 'zod';
 import { createDeferred } from '../../../../common/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
@@ -44,7 +45,7 @@ describe('after a rollback, a client with outageGrace', () => {
     expect(kept.state).toBe('lost');
     const next = await cluster.run(client.mutex('kept').acquire(OPTIONS));
     await outage([]);
-    await cluster.run(next.whenHeld());
+    await cluster.run(whenHeld(next));
   });
 
   it.each(['before', 'after'])(
@@ -65,7 +66,7 @@ describe('after a rollback, a client with outageGrace', () => {
         });
         expect(await cluster.run(stolen)).toBe(lock.token);
       });
-      await expect(cluster.run(lock.whenHeld())).rejects.toMatchObject({ code: 'GRANT_LOST' });
+      await expect(cluster.run(whenHeld(lock))).rejects.toMatchObject({ code: 'GRANT_LOST' });
     },
   );
 });
@@ -83,7 +84,7 @@ it('a user without read permission keeps its locks through an outage, except a s
     const other = await connectOther({ ...ROOT, random: seededRandom(10) });
     await cluster.run(other.locks.request('n', { steal: true }, () => undefined));
   });
-  await cluster.run(kept.whenHeld());
+  await cluster.run(whenHeld(kept));
   expect(stolen.state).toBe('lost');
 });
 

@@ -1,6 +1,6 @@
 /** Tests leases, locks and elections with `outageGrace` on virtual time. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { type Client, put, type Term } from '../../../../client/index.js';
+import { type Client, put, type Term, whenHeld } from '../../../../client/index.js';
 import { fencingHeader } from '../../../../client/integrations/fence/index.js';
 import { type TestCluster, testCluster } from '../../../../testing/index.js';
 import { advanceExactly, changeAlarm } from '../../fixture-internals.js';
@@ -42,7 +42,7 @@ describe.each([
     expect(() => lock.assertHeld()).toThrow(withCode('LEASE_AT_RISK'));
     expect(JSON.stringify(fencingHeader({ name: 'a', grant: lock }))).toContain(String(lock.token));
     end();
-    await cluster.advanceUntil(lock.whenHeld());
+    await cluster.advanceUntil(whenHeld(lock));
     await cluster.advance(200_000);
     expect(await rival.mutex('a').tryAcquire()).toBeNull();
     expect(await lock.release()).toBe(true);
@@ -91,8 +91,8 @@ describe('a lock with outageGrace', () => {
     stopMembers();
     await cluster.advance(125_000);
     expect(locks.map(({ signal }) => signal.aborted)).toEqual([false, true]);
-    expect(await resultOf(locks[0].whenHeld({ timeout: 1_000 }))).toEqual(withCode('DEADLINE_EXCEEDED'));
-    expect(await resultOf(locks[0].whenHeld({ timeout: 5_000 }))).toEqual(withCode('GRANT_LOST'));
+    expect(await resultOf(whenHeld(locks[0], { timeout: 1_000 }))).toEqual(withCode('DEADLINE_EXCEEDED'));
+    expect(await resultOf(whenHeld(locks[0], { timeout: 5_000 }))).toEqual(withCode('GRANT_LOST'));
     expect(() => fencingHeader({ name: 'a', grant: locks[0] })).toThrow(withCode('GRANT_LOST'));
   });
 
@@ -108,7 +108,7 @@ describe('a lock with outageGrace', () => {
       expect(() => stolen.assertHeld()).toThrow(withCode('LEASE_AT_RISK'));
       await advanceExactly(cluster, 1);
     }
-    expect(await resultOf(kept.whenHeld())).toBeUndefined();
+    expect(await resultOf(whenHeld(kept))).toBeUndefined();
   });
 
   it.each([0, 5_000])(
@@ -137,7 +137,7 @@ describe('a lock with outageGrace', () => {
     await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
     void sleep(20_000).then(stopMembers());
     await cluster.advance(15_000);
-    expect(await resultOf(lock.whenHeld())).toBeUndefined();
+    expect(await resultOf(whenHeld(lock))).toBeUndefined();
   });
 
   it('does not delay close beyond its timeouts', async () => {

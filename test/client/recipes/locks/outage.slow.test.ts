@@ -88,8 +88,6 @@ const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<
   rwLock: {
     read: alone((client, name) => client.rwLock(name).read()),
     write: alone((client, name) => client.rwLock(name).write()),
-    run: alone((client, name) => client.rwLock(name).run('write', (lock) => lock)),
-    tryRun: alone((client, name) => lockOf(client.rwLock(name).tryRun('read', (lock) => lock))),
   },
   semaphore: {
     acquire: alone((client, name) => client.semaphore(name, { permits: 2 }).acquire({ weight: 2 })),
@@ -257,12 +255,6 @@ const more: Readonly<Record<string, Scenario>> = {
     await mutex.run(() => undefined);
     await begin;
     return mutex.run((lock) => lock.token);
-  },
-  async 'mutex.run with a local queue'({ client, name, begin }) {
-    const mutex = client.mutex(name, { queue: true });
-    await begin;
-    const tokens = await Promise.all([1, 2, 3].map(() => mutex.run((lock) => lock.token)));
-    return tokens.every((token, place) => place === 0 || token > (tokens[place - 1] ?? 0));
   },
   async 'the next cron run'({ client, name, begin, outageOver }) {
     let isOver = false;

@@ -11,14 +11,9 @@ const objects: Record<string, (client: Client) => Run> = {
   mutex: (client) => runOf(client.mutex('x')),
   'cached mutex': (client) => runOf(client.mutex('x', { keepFor: 1_000 })),
   multiLock: (client) => runOf(client.multiLock(['x', 'y'])),
-  rwLock(client) {
-    const lock = client.rwLock('x');
-    return (body, options) => lock.run('write', body, options);
-  },
 };
 const waiting: typeof objects = {
   ...objects,
-  'queued mutex': (client) => runOf(client.mutex('x', { queue: true })),
   'client.locks': (client) => (body, options) => client.locks.request('x', { ...options }, body),
 };
 
@@ -75,6 +70,15 @@ describe('waitForOwnLocks', () => {
     const mutex = client.mutex('x');
     expect(await mutex.run(() => mutex.tryAcquire())).toBeNull();
     await expect(client.once('x', () => client.once('x', () => 1))).rejects.toMatchObject({ code: 'GRANT_OWNED' });
+  });
+
+  it('lets the calls of one rwLock object wait for each other', async () => {
+    const cluster = await startCluster();
+    const lock = (await cluster.connect('client', { waitForOwnLocks: true })).rwLock('x');
+    const first = await lock.write();
+    const second = lock.write();
+    await first.release();
+    expect((await cluster.advanceUntil(second)).token).toBeGreaterThan(first.token);
   });
 
   it('must be a boolean', async () => {

@@ -1,9 +1,7 @@
-/** Tests `releaseOp` on real members in virtual time, with the operation and with its fallback. */
+/** Tests `releaseOp` on real members in virtual time. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { SPLIT_FOR_MS } from '../../../../client/api/txn-releases.js';
 import { add, type Client, cmp, get, type Grant, type GrantEvent, put } from '../../../../client/index.js';
-import { FEATURES } from '../../../../server/node/options.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { startCluster } from '../../fixture.js';
 import { SdkCluster } from '../../sdk-cluster.js';
@@ -12,10 +10,8 @@ let cluster: SdkCluster;
 let client: Client;
 let other: Client;
 
-/** Starts three members, of which the last supports only the feature level `known`. */
-async function open(known: number): Promise<void> {
+async function open(): Promise<void> {
   cluster = new SdkCluster(3);
-  cluster.nodes.releaseOf = (id) => (id === 3n ? { ...FEATURES, known } : FEATURES);
   await cluster.startAll();
   client = await cluster.connect({ namespace: 'app/', random: seededRandom(1) });
   other = await cluster.connect({ namespace: 'app/', random: seededRandom(2), transport: cluster.quiet });
@@ -50,15 +46,13 @@ const kinds: Record<string, (client: Client) => Promise<Grant>> = {
   'write lock': (own) => (own === client ? own.rwLock('x').write() : own.rwLock('x').read()),
 };
 
-describe.each([6, 5])('lock.releaseOp() in a transaction, at cluster feature level %i', (level) => {
-  beforeEach(() => open(level));
+describe('lock.releaseOp() in a transaction', () => {
+  beforeEach(open);
 
-  scenario(`takes ${level === 6 ? 'two log entries instead of three' : 'three log entries'}`, async () => {
+  scenario('takes two log entries instead of three', async () => {
     const guarded = (lock: Grant) => client.txn().require(lock);
     expect(await entriesOf((lock) => guarded(lock).then(put('k', 'v')).commit())).toBe(3);
-    expect(await entriesOf((lock) => guarded(lock).then(put('k', 'v'), lock.releaseOp()).commit())).toBe(
-      level === 6 ? 2 : 3,
-    );
+    expect(await entriesOf((lock) => guarded(lock).then(put('k', 'v'), lock.releaseOp()).commit())).toBe(2);
     expect(await entriesOf(finish, client.mutex('x', { keepFor: 5_000 }))).toBe(1);
   });
 
@@ -100,7 +94,8 @@ describe.each([6, 5])('lock.releaseOp() in a transaction, at cluster feature lev
   });
 
   scenario('lets the local queue of a mutex continue', async () => {
-    const mutex = client.mutex('x', { queue: true });
+    client = await cluster.connect({ namespace: 'app/', random: seededRandom(3), waitForOwnLocks: true });
+    const mutex = client.mutex('x', { keepFor: 5_000 });
     await Promise.all([1, 2, 3].map(() => mutex.run(finish)));
     expect([await versionOf('k'), (await mutex.tryRun(finish)).acquired]).toEqual([3, true]);
   });
@@ -131,8 +126,8 @@ describe.each([6, 5])('lock.releaseOp() in a transaction, at cluster feature lev
   });
 });
 
-describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level %i', (level) => {
-  beforeEach(() => open(level));
+describe('lock.releaseOp() under failures', () => {
+  beforeEach(open);
 
   scenario('keeps the lock if the transaction is rejected', async () => {
     const lock = await client.mutex('x').acquire();
@@ -156,6 +151,13 @@ describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level
     expect([lock.state, next.state, await versionOf('k')]).toEqual(['lost', 'held', 0]);
   });
 
+  scenario('writes nothing after a lock with keepFor was lost', async () => {
+    const lock = await client.mutex('x', { keepFor: 5_000 }).acquire();
+    await leader().grants.force({ kind: 'grantForce', name: 'app/mutex/x', token: lock.token });
+    await expect(finish(lock)).rejects.toMatchObject({ code: expect.stringMatching(/^(FENCED|GRANT_LOST)$/) });
+    expect(await versionOf('k')).toBe(0);
+  });
+
   scenario('writes nothing in the branch without the release after the lock was lost', async () => {
     const lock = await client.mutex('x').acquire();
     await leader().grants.force({ kind: 'grantForce', name: 'app/mutex/x', token: lock.token });
@@ -164,7 +166,7 @@ describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level
     expect(await versionOf('k')).toBe(0);
   });
 
-  for (const lost of [1, 2, 3, 4, 5, 6].slice(0, level === 6 ? 2 : 6)) {
+  for (const lost of [1, 2]) {
     scenario(`applies once if message ${lost} is lost`, async () => {
       await client.mutex('x').run((lock) => {
         let messages = 0;
@@ -198,26 +200,13 @@ describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level
   });
 });
 
-describe('lock.releaseOp() during an upgrade', () => {
-  beforeEach(() => open(5));
-
-  scenario('falls back while a member is older, and raises the level after its upgrade', async () => {
-    expect([await entriesOf(finish), leader().node.machine.level]).toEqual([3, 0]);
-    cluster.crash(3n);
-    cluster.nodes.releaseOf = () => FEATURES;
-    await cluster.start(3n);
-    await sleep(SPLIT_FOR_MS);
-    expect([await entriesOf(finish), leader().node.machine.level]).toEqual([2, 6]);
-  });
-});
-
 describe('lock.releaseOp() with restarting members', () => {
-  beforeEach(() => open(6));
+  beforeEach(open);
 
-  scenario('raises the level while a member of the same release is down', async () => {
+  scenario('takes two log entries while a member is down', async () => {
     const id = cluster.nodes.ids.find((one) => cluster.nodes.member(one) !== leader()) ?? 0n;
     cluster.crash(id);
-    expect([await entriesOf(finish), leader().node.machine.level]).toEqual([2, 6]);
+    expect(await entriesOf(finish)).toBe(2);
   });
 
   scenario('returns the stored response after all members restarted, although the lease has expired', async () => {

@@ -22,10 +22,6 @@ const locks: Record<string, (client: Client) => Runnable> = {
   mutex: (client) => client.mutex('x'),
   multiLock: (client) => client.multiLock(['x', 'y']),
   semaphore: (client) => client.semaphore('x', { permits: 1 }),
-  rwLock: (client) => {
-    const lock = client.rwLock('x');
-    return { run: (body) => lock.run('write', body), tryRun: (body) => lock.tryRun('write', body) };
-  },
 };
 
 describe.each(Object.entries(locks))('a lock created with client.%s', (_, lockOf) => {
@@ -55,13 +51,11 @@ describe.each(Object.entries(locks))('a lock created with client.%s', (_, lockOf
   });
 });
 
-it('a read-write lock shares reads, and rejects a nested acquire instead of deadlocking', async () => {
-  await a.rwLock('x').run('read', async () => {
-    expect((await b.rwLock('x').tryRun('read', () => 1)).acquired).toBe(true);
-    await expect(a.rwLock('x').read()).rejects.toMatchObject({ code: 'GRANT_OWNED' });
-    await expect(a.rwLock('x').write()).rejects.toMatchObject({ code: 'GRANT_OWNED' });
-  });
-  await expect(a.rwLock('x').run('shared' as never, () => 1)).rejects.toThrow("'read' or 'write', not shared");
+it('a read-write lock shares reads, and rejects an upgrade instead of deadlocking', async () => {
+  const lock = a.rwLock('x');
+  await lock.read();
+  expect((await b.rwLock('x').read()).state).toBe('held');
+  await expect(lock.write()).rejects.toMatchObject({ code: 'GRANT_OWNED' });
 });
 
 it('the event timeline of a test cluster names a lock holder by its metadata, or else by its client name', async () => {

@@ -44,7 +44,7 @@ export class ServerGrants {
 
   #call(method: string, request: Uint8Array): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      this.#server.door.unary(
+      this.#server.inProcess.unary(
         `/${CoordinationDefinition.fullName}/${method}`,
         request,
         { timeoutMs: 10_000 },

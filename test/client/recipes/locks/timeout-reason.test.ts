@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Client } from '../../../../client/index.js';
-import { aborted, errorOf, startWithClients } from '../../fixture.js';
+import { aborted, errorOf, startCluster } from '../../fixture.js';
 
 type Run = (timeout: number) => Promise<unknown>;
 const hold = ({ stopSignal }: { stopSignal: AbortSignal }) => aborted(stopSignal);
@@ -8,25 +8,25 @@ const hold = ({ stopSignal }: { stopSignal: AbortSignal }) => aborted(stopSignal
 const RECIPES: Record<string, (client: Client) => Run> = {
   locks: (client) => (timeout) => client.locks.request('n', { timeout }, hold),
   mutex: (client) => (timeout) => client.mutex('n').run(hold, { timeout }),
-  'mutex with a queue': (client) => {
-    const mutex = client.mutex('n', { queue: true });
+  'cached mutex with waitForOwnLocks': (client) => {
+    const mutex = client.mutex('n', { keepFor: 1_000 });
     return (timeout) => mutex.run(hold, { timeout });
   },
   multiLock: (client) => (timeout) => client.multiLock(['n', 'o']).run(hold, { timeout }),
-  rwLock: (client) => (timeout) => client.rwLock('n').run('write', hold, { timeout }),
   semaphore: (client) => (timeout) => client.semaphore('n', { permits: 1 }).run(hold, { timeout }),
   election: (client) => (timeout) => client.election('n').lead(hold, { timeout }),
   once: (client) => (timeout) => client.once('n', hold, { timeout }),
 };
 
-describe.each(Object.entries(RECIPES))('the timeout of %s', (_name, create) => {
+describe.each(Object.entries(RECIPES))('the timeout of %s', (name, create) => {
   it.each([
     { when: 'the lock is taken', timeout: 4_000, outageAt: undefined, timeoutReason: 'held' },
     { when: 'the cluster is away', timeout: 4_000, outageAt: 0, timeoutReason: 'unreachable' },
     { when: 'an outage begins during the wait', timeout: 4_000, outageAt: 500, timeoutReason: 'unreachable' },
     { when: 'an outage ends the lease', timeout: 15_000, outageAt: 500, timeoutReason: 'unreachable' },
   ])('has the reason $timeoutReason when $when', async ({ timeout, outageAt, timeoutReason }) => {
-    const { cluster, client } = await startWithClients();
+    const cluster = await startCluster();
+    const client = await cluster.connect('client', { waitForOwnLocks: name.endsWith('waitForOwnLocks') });
     const run = create(client);
     run(Infinity).catch(() => undefined);
     await cluster.advance(100);

@@ -1,7 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { AdminRpc } from '../../../../client/admin/rpc.js';
 import type { ClientState } from '../../../../client/calls/caller.js';
-import { QuorateError } from '../../../../client/core/quorate-error.js';
 import {
   BACKLOG_INTERVAL_MS,
   EARLY_REQUESTS_MAX,
@@ -91,16 +90,6 @@ describe('WorkReports', () => {
     cluster.state = 'connected';
     await clock.advance(REPORT_INTERVAL_MS);
     expect(requests).toMatchObject([[{ count: 3 }]]);
-  });
-
-  it('sends one request a minute to an older member', async () => {
-    const { clock, cluster, reports, requests } = startReports();
-    cluster.error = new QuorateError('UNIMPLEMENTED');
-    for (let second = 0; second < 100; second += 1) {
-      reports.add(FAILED);
-      await clock.advance(1_000);
-    }
-    expect(requests).toHaveLength(2);
   });
 
   it('sends nothing to etcd, or after close', async () => {
@@ -201,16 +190,6 @@ describe('WorkReports of terms that returned', () => {
     reports.add(term('term-failed', 'busy', 11));
     await clock.advance(0);
     expect(requests.flat().slice(-2)).toMatchObject([{ token: 10n }, { token: 11n }]);
-  });
-
-  it('sends one request a minute to an older member', async () => {
-    const { clock, cluster, reports, requests } = startReports();
-    cluster.error = new QuorateError('UNIMPLEMENTED');
-    for (let token = 1; token <= 1_000; token += 1) {
-      reports.add(term('term-returned', `e${token}`, token));
-      await clock.advance(100);
-    }
-    expect(requests).toHaveLength(2);
   });
 });
 
