@@ -13,7 +13,7 @@ import { findEtcdData } from '../storage/data-dir/etcd-files.js';
 
 /**
  * Throws FatalError if the data directory holds etcd's data and no member. If it holds both, only a warning is logged:
- * the data was restored in place, or an earlier release bootstrapped a cluster there, which may have acknowledged
+ * the data was restored in place, or a cluster was bootstrapped there, which may have acknowledged
  * writes.
  */
 export function checkEtcdData({ dataDir, name }: Pick<ServerConfig, 'dataDir' | 'name'>, logger: Logger): void {

@@ -5,6 +5,7 @@ import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
 import type { LaterMembers } from './later-members.js';
+import { checkClusterRelease } from './peer-releases.js';
 import { WAITING_TO_JOIN } from './rules/data-holders.js';
 import { decide } from './rules/decide.js';
 import { type JoinDecision, type Joined, unstartedMembers } from './rules/join-rules.js';
@@ -38,7 +39,7 @@ export async function joinCluster(
   const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, deps, extraPeerUrls, beforePoll);
   const nothing = { clusterId, members: [], bootstrapDisks: new Map() };
   // Only a restored peer always gets a description. A cluster's only initial member that has lost its
-  // disk would conclude from it that no cluster exists, and bootstrap a second one. Older releases do so too.
+  // disk would conclude from it that no cluster exists, and bootstrap a second one.
   return withDescriptionServer(
     listenPeerUrls,
     deps,
@@ -74,6 +75,7 @@ async function pollUntilAdded(
         later?.record({ peerUrls: [url], response: description });
         // That peer has not bootstrapped or joined a cluster yet.
         if (description.members.length === 0) throw new Error('has no data yet');
+        await checkClusterRelease({ url, certificates }, description);
         if (config.joinsByItself) {
           await requestAdmission({ url, certificates }, { name: config.name, peerUrls: [...own] });
           // Fetch the member list again, because the first one may be stale. After handling the join request, the peer

@@ -7,6 +7,7 @@ import { messageOf } from '../lib/quorate-error.js';
 import { choosePeerUrls } from '../membership/peers.js';
 import { fetchDescription, requestAdmission } from '../rpc/peer/describe.js';
 import type { PeerTarget } from '../rpc/peer/peer-client.js';
+import { checkClusterRelease } from './peer-releases.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
 import {
   type IdentityFile,
@@ -179,7 +180,7 @@ async function join(target: PeerTarget, restore: PendingRestore): Promise<Joined
     if (obstacle !== undefined) throw new Error(obstacle);
     return description;
   };
-  await describe();
+  await checkClusterRelease(target, await describe());
   await requestAdmission(target, { name, peerUrls: [...peerUrls] });
   const joined = joinedAs(peerUrls, await describe());
   if (joined === undefined) throw new Error('has not added this member yet');

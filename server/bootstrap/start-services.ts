@@ -17,7 +17,6 @@ import { termFloorAt } from '../node/options.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
-import { openPeerLevels } from '../storage/data-dir/peer-levels-file.js';
 import { consoleUrlOf, openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
 import { createDiagnosis } from '../wiring/diagnosis.js';
@@ -73,8 +72,6 @@ export async function buildServices(
     clock,
     logger,
   });
-  const peerLevels =
-    config.dataDir === ':memory:' ? undefined : await openPeerLevels(config.dataDir, loaded, logger, bootstrapDisks);
   const { transport, removed } = peers;
   peerPort.close();
   await transport.listen();
@@ -86,7 +83,6 @@ export async function buildServices(
     machine,
     rebuild: () => loadState(store, heap),
     transport: transportTap,
-    peerLevels,
     observer: page.observer,
     heap,
     clock,

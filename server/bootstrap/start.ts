@@ -45,9 +45,15 @@ export interface ServerDependencies {
   readonly logger?: Logger;
   /** Aborts a start that is waiting for peers or disk space: `startServer` then rejects with the reason `stopped`. */
   readonly signal?: AbortSignal;
-  /** Reads the StatefulSet's replica count, so that a member can leave on scale-down. Default: the Kubernetes API. */
+  /**
+   * Reads the StatefulSet's replica count, so that a member can leave on scale-down. Default: the Kubernetes API.
+   * @internal
+   */
   readonly readScale?: ReadScale;
-  /** Resolves the SRV records for `discovery-srv`. Default: the system's DNS resolver. */
+  /**
+   * Resolves the SRV records for `discovery-srv`. Default: the system's DNS resolver.
+   * @internal
+   */
   readonly resolveSrv?: ResolveSrv;
   /** A virtual clock such as `TestClock`. Only an in-memory member accepts one. Default: the system clock. */
   readonly clock?: Clock;

@@ -1,8 +1,11 @@
+/** Feature levels, which version the commands and records of a cluster (adr/0013). */
+import { memberName } from './member-name.js';
+
 /**
  * The highest feature level that this release supports. It rises with each release that adds a command, a field or a record that
  * older members would misread (adr/0013).
  *
- *   0   commit ab26b6b, which predates feature levels
+ *   0   keys, leases, sessions and locks
  *   1   the level itself: RaiseLevelCommand
  *   2   membership changes: ChangeMemberCommand, also inside Raft configuration entries
  *   3   users and roles: ChangeAuthCommand, and the caller of every command; members with https peer URLs
@@ -17,20 +20,18 @@
  */
 export const FEATURE_LEVEL = 9;
 
-/** The earlier releases, oldest first, with the highest feature level of each. Two releases have the version 0.1.0. */
-export const EARLIER_RELEASES: readonly {
-  readonly version: string;
-  readonly commit: string;
-  readonly level: number;
-}[] = [
-  { version: '0.1', commit: 'ab26b6b', level: 0 },
-  { version: '0.1', commit: 'febb792a', level: 4 },
-  { version: '0.2', commit: '66fa5c96', level: 5 },
-  { version: '0.3', commit: '4933b45a', level: 6 },
-  { version: '0.4', commit: 'bbed14d6', level: 7 },
-  { version: '0.5', commit: '260883ee', level: 7 },
-  { version: '0.6', commit: '1e92becd', level: 7 },
-  { version: '0.7', commit: '35c4e74e', level: 8 },
-  { version: '0.8', commit: '7f2a11ac', level: 8 },
-  { version: '0.9', commit: '285f7154', level: 8 },
-];
+/** Every member must support this level, and a leader raises the cluster to it. It is at most the previous release's. */
+export const FLOOR_LEVEL = 9;
+
+/** The only release that can run beside this one, with the highest feature level that it supports. */
+export const PREVIOUS_RELEASE = { version: '0.10', commit: '1df4142c', level: 9 } as const;
+
+/** What the operator of a cluster with a member below the floor must do. */
+export const UPGRADE_TOGETHER = 'stop all members, upgrade them together, and start them again';
+
+/** Returns why a member that announces `level` is refused, or undefined if it supports the floor. */
+export function floorRefusal(member: bigint, level: number): string | undefined {
+  if (level >= FLOOR_LEVEL) return undefined;
+  const found = `${memberName(member)} runs a release before ${PREVIOUS_RELEASE.version}.0 (feature level ${level}, at least ${FLOOR_LEVEL} is required)`;
+  return `${found}, which allows no rolling upgrade to this release: ${UPGRADE_TOGETHER}`;
+}

@@ -108,8 +108,6 @@ export function memoryBudget(heapBytes: number) {
     /** State writes that are applied but not on disk yet. They keep replaced values in memory. */
     pendingWritesMax: part(32 * KIB, 50_000),
     pendingWriteBytesMax: part(64, 64 * MIB),
-    /** With this many closed sessions, 2 % of the heap, the leader raises the feature level that frees them at once. */
-    closedSessionsMax: part(24 * KIB, 32_768),
     /** A watcher takes about 500 bytes, so watchers can use a quarter of the heap, and their keys a sixteenth. */
     watchersMax: part(2 * KIB, 1_000_000),
     watchedKeyBytesMax: part(16, 256 * MIB),

@@ -4,7 +4,7 @@ export interface OutageGrace {
   readonly outageGraceMs?: number | undefined;
 }
 
-/** Returns the outage grace as a property to spread. An ordinary lease has none, so its bytes are those of older releases. */
+/** Returns the outage grace as a property to spread. An ordinary lease has none, so its record lacks the field. */
 export function outageGraceOf({ outageGraceMs = 0 }: OutageGrace): { readonly outageGraceMs: number } | undefined {
   return outageGraceMs === 0 ? undefined : { outageGraceMs };
 }

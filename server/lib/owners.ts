@@ -14,7 +14,7 @@ export const FILLING_SHARE = 1 / 16;
 const LITTLE_COUNT = 64;
 const LITTLE_BYTES = 256 * 1024;
 /** The feature level from which the limits that apply enforces have a reserve: those on sessions and lock names. */
-export const OWNER_RESERVE_LEVEL = 7;
+const OWNER_RESERVE_LEVEL = 7;
 
 /** The owner of a lease, lock or session: a user's ID, or else a client's name, which is empty if it is unknown. */
 export type Owner = number | string;
@@ -31,7 +31,7 @@ export function withReserve(limit: number): number {
   return limit + Math.floor(limit * RESERVE_SHARE);
 }
 
-/** Returns the total that apply accepts from any owner. Apply cannot distinguish owners: older releases drop them. */
+/** Returns the total that apply accepts from any owner. Apply cannot distinguish owners: stored records may lack them. */
 export function limitAtLevel(limit: number, level: number): number {
   return level >= OWNER_RESERVE_LEVEL ? withReserve(limit) : limit;
 }

@@ -93,8 +93,7 @@ export class AdminMember implements Admin {
     const { member, type } = change.alarm;
     if (change.change === 'clear') {
       const found = await this.#requests.read(command, LINEARIZABLE, options, () => this.#alarms());
-      // Do not propose clearing an alarm that is not raised: any alarm command raises the cluster's feature level (the
-      // version of its log commands), after which older releases cannot be members.
+      // Clearing an alarm that is not raised needs no log entry.
       if (!found.alarms.some((one) => one.member === member && one.type === type)) return { ...found, alarms: [] };
     }
     return this.#requests.propose(command, options, (applied) => ({

@@ -17,7 +17,7 @@ export interface AwaitRequest {
    * applied the acquire request yet, or its cluster has lost data.
    */
   readonly change: number;
-  /** The fencing token that the client had received at `change`. SDKs before 0.7.0 do not send it. */
+  /** The fencing token that the client had received at `change`. Absent while the client waits. */
   readonly token?: number;
   /** The awaited event: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
   readonly until: 'granted' | 'wanted' | 'lost';

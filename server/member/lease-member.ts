@@ -7,16 +7,15 @@ import { yieldToEventLoop } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Random } from '../lib/random.js';
 import type { LogIndex } from '../raft/types.js';
-import { FORCED_REVOKE_LEVEL } from '../state/command-level.js';
 import { type Caller, NOBODY } from '../state/model/caller.js';
-import type { LeaseGrantCommand, LeaseRevokeCommand } from '../state/model/command.js';
+import type { LeaseGrantCommand } from '../state/model/command.js';
 import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 import type { LeaseBinding, LeaseTime } from '../node/ports.js';
 import { LIMITS } from '../node/limits.js';
 import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
-import { asOfWrite, type MemberDeps, Requests, unwrapResult } from './requests.js';
+import { type MemberDeps, Requests, unwrapResult } from './requests.js';
 import { OUTAGE_GRACE_MS_MAX, type OutageGrace, outageGraceOf } from '../lib/outage-grace.js';
 
 export interface LeaseGrantRequest extends OutageGrace {
@@ -32,8 +31,6 @@ export interface LeaseGrantReply extends OutageGrace {
 
 export interface LeaseRevokeReply {
   readonly header: Header;
-  /** The reason, if a forced revocation could not apply the lock-delays. */
-  readonly whyNoDelay?: string;
 }
 
 export interface LeaseKeepAliveReply {
@@ -81,7 +78,7 @@ export interface LeaseMemberDeps extends MemberDeps {
 }
 
 /** The part of NodeLeaseMember that the lease service calls, so that tests can substitute a fake. */
-export type LeaseMember = Omit<NodeLeaseMember, 'grantCommand' | 'forcedRevokeCommand'>;
+export type LeaseMember = Omit<NodeLeaseMember, 'grantCommand'>;
 
 export class NodeLeaseMember {
   readonly #deps: LeaseMemberDeps;
@@ -125,35 +122,11 @@ export class NodeLeaseMember {
   }
 
   /**
-   * Revokes a lease. With `isForced`, the lock-delays of its holders apply, if the cluster can reach the feature level.
+   * Revokes a lease. With `isForced`, the lock-delays of its holders apply.
    * Rejects with LEASE_NOT_FOUND if the lease does not exist.
    */
   revoke(id: bigint, options?: RequestOptions, isForced = false): Promise<LeaseRevokeReply> {
-    return isForced
-      ? this.#revokeForced(id, options)
-      : this.#requests.proposeForHeader({ kind: 'leaseRevoke', id }, options);
-  }
-
-  /**
-   * Builds the revocation of another client's lease, from local state. Only a lock-delay is worth raising the feature
-   * level for, because that prevents a downgrade.
-   */
-  forcedRevokeCommand(id: bigint): LeaseRevokeCommand {
-    const { level, grants } = this.#deps.node.machine;
-    const isForced = level >= FORCED_REVOKE_LEVEL || grants.hasLockDelay(id);
-    return { kind: 'leaseRevoke', id, ...(isForced && { isForced }) };
-  }
-
-  async #revokeForced(id: bigint, options: RequestOptions | undefined): Promise<LeaseRevokeReply> {
-    // A member that lags could miss a lock-delay.
-    if (this.forcedRevokeCommand(id).isForced !== true)
-      await this.#requests.read(ANY_USER, LINEARIZABLE, options, () => undefined).catch(asOfWrite);
-    try {
-      return await this.#requests.proposeForHeader(this.forcedRevokeCommand(id), options);
-    } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== 'UNIMPLEMENTED') throw error;
-      return { ...(await this.revoke(id, options)), whyNoDelay: error.message };
-    }
+    return this.#requests.proposeForHeader({ kind: 'leaseRevoke', id, ...(isForced && { isForced }) }, options);
   }
 
   /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */

@@ -79,9 +79,7 @@ export class Requests {
    */
   submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const command = this.#node.machine.alarms.hasNoSpace ? markForReserve(write.command) : write.command;
-    if (command === write.command) return this.#submit(write, answer);
-    const pending = this.#submit({ ...write, command }, answer);
-    return { ...pending, answer: pending.answer.catch(asOfReserve) };
+    return this.#submit(command === write.command ? write : { ...write, command }, answer);
   }
 
   #submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
@@ -264,15 +262,9 @@ export function unwrapResult<K extends CommandResult['kind']>({ outcome }: Appli
  * Rethrows the error of a read before a write. TIMEOUT becomes DEADLINE_EXCEEDED, which guarantees that the write
  * was never proposed.
  */
-export function asOfWrite(error: unknown): never {
+function asOfWrite(error: unknown): never {
   const isLate = error instanceof QuorateError && error.code === 'TIMEOUT';
   throw isLate ? new QuorateError('DEADLINE_EXCEEDED', 'no leader confirmed the read before the write in time') : error;
-}
-
-/** Rethrows the error of a write from the reserve. While a member runs an older release, there is no reserve. */
-function asOfReserve(error: unknown): never {
-  if (!(error instanceof QuorateError) || error.code !== 'UNIMPLEMENTED') throw error;
-  throw new QuorateError('NO_SPACE', `the reserve for a NOSPACE alarm is not available: ${error.detail}`);
 }
 
 /**

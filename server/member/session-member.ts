@@ -6,7 +6,7 @@ import { assert } from '#common/assert.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { RequestMemory } from '../lib/request-memory.js';
 import { NOBODY } from '../state/model/caller.js';
-import type { LeaseGrantCommand, LeaseRevokeCommand, RangeQuery, Stamp } from '../state/model/command.js';
+import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/model/command.js';
 import type { SessionWrite } from '../state/model/command-kinds.js';
 import { type Applied, isSessionOutcome, type SessionInfo } from '../state/model/result.js';
 import {
@@ -137,11 +137,6 @@ export class NodeSessionMember {
   /** Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE. */
   grantCommand(request: LeaseGrantRequest): LeaseGrantCommand {
     return this.#deps.leases.grantCommand(request);
-  }
-
-  /** Builds the revocation of another client's lease. A session's writes keep their order, so no read precedes it. */
-  forcedRevokeCommand(id: bigint): LeaseRevokeCommand {
-    return this.#deps.leases.forcedRevokeCommand(id);
   }
 
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {

@@ -21,7 +21,6 @@ const OVERLOAD = { ms: 1_000, share: 1 / 4 } as const;
 export interface Withdrawal {
   readonly attempt: string;
   readonly ifSurplus?: boolean | undefined;
-  /** The SDK of 0.6.0 omits this field and reports no timeouts, so its waiters leave any long queue. */
   readonly timedOut?: boolean | undefined;
 }
 
@@ -61,7 +60,7 @@ export class Withdrawals {
     // The readers of a shared lock get it together, so they cost the others only one turn.
     if (entry === undefined || entry.token > 0 || (entry.mode === 'shared' && entry.capacity === 0)) return true;
     const full = queuesOf(grants, entry).find((queue) => {
-      if (timedOut !== undefined && this.#overloadOf(queue, now) === undefined) return false;
+      if (this.#overloadOf(queue, now) === undefined) return false;
       const { waiting } = queue;
       const newerMs = (this.#joinedAt.get(queue) ?? -Infinity) - (this.#joinedAt.get(entry) ?? 0);
       if (newerMs < BURST_MS || compareWaiters(entry, waiting.at(-LONG_QUEUE) ?? entry) >= 0) return false;

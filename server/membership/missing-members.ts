@@ -32,8 +32,8 @@ const POLL_MS = 500;
 /** The leader removes a surplus member that has been unreachable for this long. */
 const LEADER_WAIT_MS = 5_000;
 /**
- * A follower whose readiness is blocked requests the removal itself after this time. A leader of an older release
- * removes no members, and a rolling update would wait for the follower forever.
+ * A follower whose readiness is blocked requests the removal itself after this time. A leader without
+ * `--leave-on-scale-down` removes no members, and the rolling update that adds the flag would wait for the follower forever.
  */
 const FOLLOWER_WAIT_MS = 15_000;
 /** Minimum time between two requests to the Kubernetes API, unless a member was removed in between. */

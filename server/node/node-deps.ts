@@ -9,7 +9,6 @@ import type { StateMachine } from '../state/state-machine.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import type { NodeOptions } from './options.js';
 import type { PeerTransport } from './ports.js';
-import type { PeerLevels } from './propose/cluster-level.js';
 
 export interface NodeDeps {
   readonly store: MemberStore;
@@ -24,8 +23,6 @@ export interface NodeDeps {
   readonly logger: Logger;
   readonly options: NodeOptions;
   readonly observer?: NodeObserver;
-  /** Default: the levels are kept in memory. */
-  readonly peerLevels?: PeerLevels | undefined;
   /** The use of this member's heap. Without it, no write is refused for lack of memory. */
   readonly heap?: HeapAccount | undefined;
 }

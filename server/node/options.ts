@@ -34,8 +34,6 @@ export interface NodeOptions {
   readonly features?: Features;
   /** Overrides of the Raft core's limits, for tests. */
   readonly raft?: Partial<Omit<RaftConfig, 'id' | 'boot' | 'electionTicks' | 'heartbeatTicks'>>;
-  /** For tests: sends clients this member's wall clock instead of the quorum clock, as 0.2.0 does. */
-  readonly usesOwnClock?: boolean;
   readonly iterationBudgetMs?: number;
   readonly deletionSliceKeys?: number;
   /** Maximum number of learners that wait for a manual promotion. Default: 1. */

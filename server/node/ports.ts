@@ -109,11 +109,8 @@ export interface ForwardResult {
   readonly refused: readonly RefusedForward[];
 }
 
-/**
- * Why a forwarded proposal was rejected. `refused`: the error is in the `refusal` field. `oldMembers`, from leaders up
- * to 0.4.0: some member is disconnected or does not support the command.
- */
-export type ForwardRefusal = 'retry' | 'tooManyRequests' | 'oldMembers' | 'refused';
+/** Why a forwarded proposal was rejected. `refused`: the error is in the `refusal` field. */
+export type ForwardRefusal = 'retry' | 'tooManyRequests' | 'refused';
 
 export interface RefusedForward {
   readonly attempt: number;

@@ -15,7 +15,7 @@ export interface QuorumClockDeps {
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly clock: Pick<Clock, 'now' | 'wallTime'>;
   readonly logger: Logger;
-  readonly options: Pick<NodeOptions, 'electionMs' | 'usesOwnClock'>;
+  readonly options: Pick<NodeOptions, 'electionMs'>;
 }
 
 export interface ClockReading {
@@ -38,8 +38,6 @@ interface Bounds {
   readonly ceiling: number;
 }
 
-/** Members of a lower feature level ignore clock requests. */
-const CLOCK_LEVEL = 6;
 const POLL_MS = 2_000;
 const START_POLL_MS = 50;
 const SAMPLE_AGE_MS_MAX = 3 * POLL_MS;
@@ -69,10 +67,7 @@ export class QuorumClock {
   }
 
   read(): ClockReading {
-    const { clock, options } = this.#deps;
     const { ceiling } = this.#update();
-    if (options.usesOwnClock === true || (this.#time === undefined && this.#hasOldVoter()))
-      return { timeMs: whole(clock.wallTime()), leadMs: 0 };
     const time = this.#time ?? 0;
     return { timeMs: whole(time), leadMs: whole(time - ceiling) };
   }
@@ -104,8 +99,8 @@ export class QuorumClock {
   }
 
   #request(to: NodeId): void {
-    const { transport, boot, clock, options } = this.#deps;
-    if (options.usesOwnClock === true || (transport.levelOf(to) ?? 0) < CLOCK_LEVEL) return;
+    const { transport, boot, clock } = this.#deps;
+    if (transport.levelOf(to) === undefined) return;
     transport.send(to, { kind: 'clockRequest', boot, sentAt: clock.now() });
   }
 
@@ -152,7 +147,7 @@ export class QuorumClock {
 
   #startTime({ floor, ceiling }: Bounds, now: number): number | undefined {
     if (ceiling - floor <= AGREEMENT_MS) return floor;
-    this.#disagreesSince = floor === -Infinity || this.#hasOldVoter() ? undefined : (this.#disagreesSince ?? now);
+    this.#disagreesSince = floor === -Infinity ? undefined : (this.#disagreesSince ?? now);
     if (now - (this.#disagreesSince ?? now) < START_WAIT_MS) return undefined;
     this.#deps.logger.warn("the members' wall clocks disagree: rate limits and job delays follow the later clock", {
       apartMs: whole(ceiling - floor),
@@ -183,10 +178,6 @@ export class QuorumClock {
   #peers(): readonly NodeId[] {
     const { id, conf } = this.#deps.raft;
     return conf.voters.filter((voter) => voter !== id);
-  }
-
-  #hasOldVoter(): boolean {
-    return this.#peers().some((id) => (this.#deps.transport.levelOf(id) ?? CLOCK_LEVEL) < CLOCK_LEVEL);
   }
 }
 

@@ -5,7 +5,8 @@
  */
 import { createDeferred } from '#common/deferred.js';
 import type { ClientPresence } from '../lib/client-presence.js';
-import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.js';
+import { FLOOR_LEVEL } from '../lib/feature-level.js';
+import { USUAL_BUDGET } from '../lib/memory-budget.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { ConfChange } from '../raft/membership.js';
 import { type CoreView, type ProposeResult, Raft, type RaftStatus } from '../raft/raft.js';
@@ -18,7 +19,6 @@ import type { AppliedPoint } from '../storage/member-store.js';
 import { Applier } from './apply/applier.js';
 import { encodeCommand, type Origin, type ProposalId } from './codec/command-codec.js';
 import { canShareEntry } from './codec/entry-batch.js';
-import { raiseLevelForRoom } from './propose/level-for-room.js';
 import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
@@ -54,7 +54,6 @@ export class RaftNode implements PeerReceiver {
   readonly #deps: Omit<NodeDeps, 'loaded'>;
   readonly #boot: number;
   readonly #raft: Raft;
-  readonly #budget: MemoryBudget;
   readonly #features: Features;
   readonly #saveQueue: SaveQueue;
   readonly #applier: Applier;
@@ -88,14 +87,13 @@ export class RaftNode implements PeerReceiver {
     const { options, store, transport, observer, heap, clock, logger } = deps;
     this.#deps = deps;
     this.#boot = loaded.boot;
-    this.#budget = heap?.budget ?? USUAL_BUDGET;
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
     const raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, deps.random);
     this.#raft = raft;
     const saved = (batch: SavedBatch): void => this.#guard(() => this.#saved(batch));
     const failed = (error: unknown): void => this.#stopFor(diskFailure(error));
-    const saveQueue = new SaveQueue(store, loaded, { saved, failed }, this.#budget);
+    const saveQueue = new SaveQueue(store, loaded, { saved, failed }, heap?.budget ?? USUAL_BUDGET);
     this.#saveQueue = saveQueue;
     this.#scheduler = new Scheduler(clock, saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command, origin?: Origin): Buffer =>
@@ -125,8 +123,7 @@ export class RaftNode implements PeerReceiver {
     // Retry reads only after a full election timeout. A follower's read takes two round trips, so with a shorter
     // timeout, a distant leader's response would always arrive too late.
     this.#reads = new Reads(raft, options.electionMs);
-    const { peerLevels = new Map<NodeId, number>() } = deps;
-    this.#level = new ClusterLevel({ raft, transport, peerLevels, features: this.#features, state, encode, logger });
+    this.#level = new ClusterLevel({ raft, transport, features: this.#features, state, encode, logger });
     this.admission = heap && new WriteAdmission({ raft, transport, heap, state });
     this.#router = new ProposalRouter({
       admission: this.admission,
@@ -395,6 +392,7 @@ export class RaftNode implements PeerReceiver {
     const { clock, options } = this.#deps;
     const startedAt = clock.now();
     let hasAppended = false;
+    if (this.#raft.role === 'leader') this.#level.reach(FLOOR_LEVEL);
     this.#router.placeWaiting(startedAt);
     this.#leases.step(startedAt);
     this.#reads.startRound(startedAt);
@@ -503,13 +501,11 @@ export class RaftNode implements PeerReceiver {
     for (let tick = ticks; tick > 0; tick -= 1) this.#raft.tick();
     this.health.tick(ticks, now, lateMs);
     this.#proposals.expire(now);
-    this.#level.recordPeers(now);
     this.#router.tick(now);
     this.admission?.tick(now);
     this.#reads.tick(now);
     this.#leases.tick(now);
     this.#clientReports.schedule();
-    if (this.#raft.role === 'leader') raiseLevelForRoom(this.machine, this.#level, this.#budget.closedSessionsMax);
     this.#clusterTime.tick(now);
     this.quorumClock.tick(now);
     this.#hashCheck.tick(now);

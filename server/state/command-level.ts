@@ -1,4 +1,7 @@
-/** Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged. */
+/**
+ * Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged.
+ * Levels up to the floor matter in forwarded proposals: a leader of 0.10.0 raises the cluster's level by them.
+ */
 import { NAMES_PER_SMALL_ENTRY_MAX } from './grant/grant-limits.js';
 import { commandFacts, EXPIRING_LOCK_LEVEL } from './model/command-kinds.js';
 import type { Command, TxnOp } from './model/command.js';
@@ -7,11 +10,10 @@ import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
 import { lookUpOpKind } from './txn/op-kinds.js';
 import { RERUN_LEVEL } from './txn/queue.js';
 
-/** Members of older releases reject https peer URLs as invalid. */
 const SECURE_PEERS_LEVEL = 3;
 const COUNT_COMPARE_LEVEL = 5;
 const STEAL_AND_LARGE_LOCK_LEVEL = 7;
-export const FORCED_REVOKE_LEVEL = 7;
+const FORCED_REVOKE_LEVEL = 7;
 const OUTAGE_GRACE_LEVEL = 8;
 
 export function levelOf(command: Command): number {
@@ -22,16 +24,6 @@ export function levelOf(command: Command): number {
   if (command.kind === 'leaseRevoke' && command.isForced === true) return FORCED_REVOKE_LEVEL;
   const isSecure = command.kind === 'changeMember' && command.peerUrls.some((url) => url.startsWith('https:'));
   return isSecure ? SECURE_PEERS_LEVEL : (commandFacts(command)?.level ?? 0);
-}
-
-/**
- * Returns whether the SDK gets the same result with older commands if the cluster refuses this one. That holds for
- * `kv.add`, which alone sets `reportBounds`, and for a transaction that releases a lock.
- */
-export function hasFallback(command: Command): boolean {
-  if (command.kind !== 'txn') return false;
-  const ops = [...command.success, ...command.failure];
-  return ops.some((op) => op.kind === 'release' || (op.kind === 'add' && op.reportBounds));
 }
 
 /** Returns the feature level of an acquire request, or of a stored holder. */

@@ -494,7 +494,7 @@ export class EngineMemberStore implements MemberStore {
   }
 
   /**
-   * Returns the initial hash for a state that has none, because an older release wrote it or nothing was applied yet.
+   * Returns the initial hash for a state that has none, because it was stored without one or nothing was applied yet.
    * Hashes are comparable only if their `origin` (the ID of the point where hashing began) is equal, and only the
    * initial members share origin 0. A member that joins later needs its own origin: it receives the member list up
    * front, so it writes fewer records when it applies the earlier membership changes.

@@ -59,7 +59,7 @@ export interface AppliedBatch {
   readonly applied: AppliedPoint;
 }
 
-/** One stored version of a key. `cause` is set only on tombstones, and is missing on those of older releases. */
+/** One stored version of a key. `cause` is set only on tombstones, and stored ones may lack it. */
 export type StoredRevision = Omit<PutRevision, 'kind'>;
 
 /**

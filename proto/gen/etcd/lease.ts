@@ -33,8 +33,7 @@ export interface LeaseGrantRequest {
   ID: bigint;
   /**
    * Quorate extension: for how many milliseconds beyond the TTL the lease may wait for its client after an outage, at most
-   * 86,400,000. A cluster that cannot reach feature level 8 rejects the request with UNIMPLEMENTED. Older releases and
-   * etcd ignore the field.
+   * 86,400,000. etcd ignores the field.
    */
   outageGraceMs?: number | undefined;
 }
@@ -66,20 +65,17 @@ export interface LeaseRevokeRequest {
   forced?:
     | boolean
     | undefined;
-  /**
-   * Quorate extension for session streams: the lease has expired in its client, so events report its locks as lost.
-   * Members before 0.7.0 ignore it.
-   */
+  /** Quorate extension for session streams: the lease has expired in its client, so events report its locks as lost. */
   lost?:
     | boolean
     | undefined;
-  /** Quorate extension, with `lost`: the client was connected, so no outage explains the expiry. Since 0.10.0. */
+  /** Quorate extension, with `lost`: the client was connected, so no outage explains the expiry. */
   blocked?:
     | boolean
     | undefined;
   /**
    * Quorate extension for session streams: the lease has waiters that leave for another reason than a timeout, so their
-   * locks do not count as blocked. Since 0.10.0.
+   * locks do not count as blocked.
    */
   canceled?: boolean | undefined;
 }

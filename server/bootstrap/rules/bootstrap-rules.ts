@@ -8,13 +8,7 @@ import type { InitialMember } from '../../config/config.js';
 import { shareAddress } from '../../lib/endpoint-url.js';
 import type { MemberRecord } from '../../state/model/result.js';
 import type { Description } from '../../storage/codec/description.js';
-import {
-  areSameDisks,
-  type BootstrapDisks,
-  isDated,
-  SEED_MARK,
-  seedsClusterId,
-} from '../../storage/data-dir/bootstrap-disks.js';
+import { areSameDisks, type BootstrapDisks, seedsClusterId } from '../../storage/data-dir/bootstrap-disks.js';
 import { isRestoreId, type MemberIdentity } from '../../storage/data-dir/identity.js';
 import type { DataHolder } from './data-holders.js';
 
@@ -100,7 +94,7 @@ function obstacleIn(survey: Survey | undefined): Verdict | undefined {
 
 /**
  * Returns the ID of the cluster that bootstraps on these disks. Disk IDs are random, so it differs from every earlier
- * cluster's. If an initial member has an older release, all must use `configuredId`, which follows from the flags.
+ * cluster's. Without disk IDs, or with a stored one that lacks the seed mark, it is `configuredId`, from the flags.
  */
 export function bootstrappedId(configuredId: bigint, bootstrapDisks: BootstrapDisks): bigint {
   if (!seedsClusterId(bootstrapDisks)) return configuredId;
@@ -108,8 +102,8 @@ export function bootstrappedId(configuredId: bigint, bootstrapDisks: BootstrapDi
 }
 
 /**
- * Returns the peers that have not reported the same disk IDs as `bootstrapDisks`, except those that derive nothing from
- * them. The cluster's ID and first revision depend on the set, so all initial members must use the same. A peer that
+ * Returns the peers that have not reported the same disk IDs as `bootstrapDisks`.
+ * The cluster's ID and first revision depend on the set, so all initial members must use the same. A peer that
  * has agreed cannot bootstrap with another set later, because that would need this member's agreement.
  */
 function disagreeingPeers(
@@ -117,11 +111,9 @@ function disagreeingPeers(
   bootstrapDisks: BootstrapDisks,
   answers: Responses,
 ): readonly InitialMember[] {
-  return others.filter(({ id, name }) => {
+  return others.filter(({ name }) => {
     const answer = answers.get(name);
-    const isAgreed = typeof answer === 'object' && areSameDisks(answer.bootstrapDisks, bootstrapDisks);
-    const disk = bootstrapDisks.get(id) ?? '';
-    return (isDated(disk) || disk.startsWith(SEED_MARK)) && !isAgreed;
+    return typeof answer !== 'object' || !areSameDisks(answer.bootstrapDisks, bootstrapDisks);
   });
 }
 

@@ -97,7 +97,7 @@ function keepOrWithdraw(vote: FounderVote, described: readonly DescribedPeer[]):
 function obstaclesToFounding(disk: RestoredDisk): readonly string[] {
   const { restore, clusterId, described, absent } = disk;
   const total = restore.others.length + 1;
-  const voters = described.filter(({ description }) => votesFor(description, disk));
+  const voters = described.filter(({ description }) => description.vote === clusterId);
   const empty = described.filter(({ description }) => isEmpty(description));
   const agreeing = 1 + voters.length + empty.length;
   const isAgreed = isMajority(agreeing, total);
@@ -158,9 +158,4 @@ function hasVoted({ vote = 0n }: Description): boolean {
 
 function isCandidate(description: Description, { restoreId }: PendingRestore): boolean {
   return description.members.length === 0 && restoreIdOf(description) === restoreId && !hasVoted(description);
-}
-
-/** An older release reports no vote. It always leaves the founding to a restored member whose name sorts earlier. */
-function votesFor(description: Description, { restore, clusterId }: RestoredDisk): boolean {
-  return description.vote === undefined ? isCandidate(description, restore) : description.vote === clusterId;
 }

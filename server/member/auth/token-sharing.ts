@@ -1,7 +1,7 @@
 /**
  * Sends the extensions of auth tokens to all peers, so that a token in use stays valid after a failover. They bypass the
  * log, because a lost extension costs only a login. After a start or a failed request, two members exchange all their
- * extensions. Members of older releases ignore them.
+ * extensions.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';

@@ -1,7 +1,7 @@
 /**
  * Recognizes the writes with which the SDK's recipes drain a full store or keep an application safe, so that they may use
- * the reserve during a NOSPACE alarm. The member that receives a write decides by its keys and operations, so clients of
- * earlier releases benefit too. Only the result is logged, so these rules may change without a feature level.
+ * the reserve during a NOSPACE alarm. The member that receives a write decides by its keys and operations, so clients
+ * need not mark it. Only the result is logged, so these rules may change without a feature level.
  */
 import type { Command, PlainOp, ReserveUse, TxnOp } from '../../state/model/command.js';
 import { opsThatNeedSpace } from '../../state/reserve.js';

@@ -1,6 +1,6 @@
 /**
  * Finds the locks whose requests keep timing out behind one holder. Each withdrawal of a waiter is a log entry, so every
- * member sees the timeouts of all clients, also those of older releases and of the REST API. A try-lock never waits.
+ * member sees the timeouts of all clients, also those of the REST API. A try-lock never waits.
  */
 import { isRestAlias } from '#common/lock-names.js';
 import { BLOCKED_MS, SERIES_GAP_MS } from '#common/work-outcomes.js';
@@ -45,7 +45,7 @@ export class BlockedLocks {
 
   /**
    * A revocation counts too, because a script that exits after a timeout revokes its lease before it has sent the release.
-   * Clients up to 0.9.0 and the REST API do not distinguish a timeout from a cancellation. Their standby instances withdraw
+   * The REST API does not distinguish a timeout from a cancellation. Its standby instances withdraw
    * one after the other in a rolling deploy, but all waited before the first one left. So only later arrivals extend a series.
    */
   withdrawn(waiter: GrantEntry, command: Command): void {

@@ -48,7 +48,7 @@ export class ExpiredRuns {
 
   /**
    * When all candidates are cut off or killed together, each gets the term shortly before its own lease expires. Such a
-   * term never ran. A leader of an older release does not log how long a client was silent, so its expiries do not count.
+   * term never ran. An expiry whose log entry lacks the time for which the client was silent does not count.
    */
   holderExpired({ entry, queuedAt, since }: TimedHolder, { leases }: LeaseExpireCommand): void {
     const { names, token, lease } = entry;

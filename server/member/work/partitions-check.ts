@@ -5,7 +5,7 @@ import type { RecipeObject } from '../recipe-index.js';
 import { keysUnder, type Problem, recordOf, STUCK_MS, type WorkState } from './work-state.js';
 
 /** How long workers may reserve partitions for a missing worker. The member does not know their `rebalanceDelay`. */
-export const RESERVED_MS = 300_000;
+const RESERVED_MS = 300_000;
 
 /** Checks a set that has workers. `AbandonedSets` reports a set whose workers have all died. */
 export function checkPartitions(state: WorkState, { namespace, name, prefix }: RecipeObject): readonly Problem[] {

@@ -1,10 +1,7 @@
 /** Turns the outcomes that clients report into the runs of their pieces of work. */
-import { decodeWorker, WORKERS } from '#common/recipes/sets.js';
 import type { FailingWork } from './failing-work.js';
 import { type ReportedOutcome, pieceOf } from './outcome.js';
-import { RESERVED_MS } from './partitions-check.js';
 import { ownershipOf, type Piece, type PieceState } from './piece.js';
-import { keysUnder, recordOf } from './work-state.js';
 
 const STALLED = 'the callback stalled';
 
@@ -30,8 +27,8 @@ export function recordRun(failing: FailingWork, state: PieceState, outcome: Repo
       return failing.add(piece, { ...run, end: 'stall', delayMs: lockDelayMs(state, piece, token) }, { client, error });
     case 'partition-stalled':
     case 'item-stalled': {
-      const times = { startedAt: now - state.ageOf(token), delayMs: outcome.delayMs ?? rebalanceMs(state, piece) };
-      return failing.addLast(piece, { ...run, ...times, end: 'stall' }, { client, error: STALLED });
+      const startedAt = now - state.ageOf(token);
+      return failing.addLast(piece, { ...run, startedAt, end: 'stall' }, { client, error: STALLED });
     }
     case 'job-stalled':
     case 'waits-timed-out':
@@ -43,10 +40,4 @@ export function recordRun(failing: FailingWork, state: PieceState, outcome: Repo
 function lockDelayMs(state: PieceState, piece: Piece, token: number): number {
   const ownership = ownershipOf(state, piece);
   return ownership !== undefined && ownership.token === token ? ownership.lockDelayMs : 0;
-}
-
-/** A worker of 0.9.0 does not report its `rebalanceDelay`, and its record shows only whether it has one. */
-function rebalanceMs(state: PieceState, { name }: Piece): number {
-  const [worker] = keysUnder(state, `${name}/${WORKERS}`, 1);
-  return decodeWorker(recordOf(worker))?.expected === undefined ? 0 : RESERVED_MS;
 }

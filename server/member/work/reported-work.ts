@@ -1,7 +1,7 @@
 /**
  * Receives the outcomes that clients report. Successive terms of an election run in different clients, and any member
  * may become the leader that exports the metrics, so a member forwards each outcome to all its peers. Outcomes bypass
- * the log and are sent once: work that keeps failing is reported again. Members of older releases ignore them.
+ * the log and are sent once: work that keeps failing is reported again.
  */
 import { PARTITIONS_LAYOUT, QUEUE_LAYOUT, WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
 import { OUTCOMES_MAX } from '#common/work-outcomes.js';

@@ -102,7 +102,7 @@ async function crashesAmong(lost: readonly FailedRun[], lostRuns: Losses): Promi
   return crashed.some(({ joinedAt = Infinity }) => joinedAt > firstAt) ? instancesOf(crashed) : 0;
 }
 
-/** Each run of a client before 0.10.0 counts as an instance of its own. */
+/** Each stored run without `joinedAt` counts as an instance of its own. */
 function instancesOf(runs: readonly FailedRun[]): number {
   return new Set(runs.map(({ slot, by, joinedAt = slot }) => `${joinedAt} ${by}`)).size;
 }

@@ -144,7 +144,7 @@ export class HashCheck {
     this.#requestMissing(this.#round);
   }
 
-  /** Repeats unanswered hash requests. Messages can be lost, and older releases never respond. */
+  /** Repeats unanswered hash requests, because messages can be lost. */
   #repeat(round: Round, now: number): void {
     round.requestedAt = now;
     this.#requestMissing(round);

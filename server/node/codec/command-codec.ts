@@ -40,8 +40,7 @@ export function encodeCommand(id: ProposalId, command: Command, { stamp, caller 
     return encodePut(id, command, stamp, caller);
   const message: wire.LogCommand = {
     version: COMMAND_VERSION,
-    // `raiseLevel` deliberately has no ID. Builds that predate this command skip unknown commands but stop on a missing
-    // ID, and they must stop here instead of diverging.
+    // No proposal waits for `raiseLevel`, so it is stored without an ID.
     id: command.kind === 'raiseLevel' ? undefined : idToWire(id),
     command: toWire(command),
     stamp: stamp && stampToWire(stamp),

@@ -19,7 +19,7 @@ const writer = new WireWriter();
 
 /**
  * Whether a command may share a log entry: a put, or a transaction of one addition. Neither deletes keys, which would
- * have to be prepared before the entry is applied. A write from the reserve has its own rule for the feature level.
+ * have to be prepared before the entry is applied. A write from the reserve is admitted on its own.
  */
 export function canShareEntry(command: Command): boolean {
   if (reserveUseOf(command) !== undefined) return false;

@@ -37,7 +37,7 @@ export class Serving {
   /** The last contact with a leader. On the leader, the last time at which it had a quorum. */
   #contactAt = -Infinity;
   readonly #receivedAt = new Map<NodeId, number>();
-  /** From the leader's last heartbeat. Undefined if the leader runs 0.3.0 or older. */
+  /** From the leader's last heartbeat. Undefined before the first one. */
   #view: LeaderView | undefined;
   /** When the oldest ReadIndex request without a response was sent. */
   #readSentAt = Infinity;
@@ -108,7 +108,7 @@ export class Serving {
 
   #receivedFromLeader(message: Heartbeat | AppendRequest): void {
     if (message.type === 'heartbeat') this.#view = message.view;
-    // A leader of an older release does not report a one-way cut, but the periodic reads of the health check reveal it.
+    // Until a heartbeat brings the leader's view, only the periodic reads of the health check reveal a one-way cut.
     const isCutOff = this.#view?.isCutOff ?? !this.#isRecent(this.#readSentAt);
     this.#contactAt = isCutOff ? -Infinity : this.#time;
     // With the leader's applied index as the target, an entry that is slow to apply on all members makes none lag.

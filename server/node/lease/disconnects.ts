@@ -94,7 +94,7 @@ export class Disconnects {
   /** Records a renewal of an existing lease, and returns the lease's epoch if the renewal has a binding. Idempotent. */
   renewed(id: bigint, binding: LeaseBinding | undefined): string | undefined {
     if (binding === undefined) {
-      // An older member drops the binding, so this renewal may be the client's newest.
+      // A renewal without a binding cannot be ordered, so it may be the client's newest.
       if (this.#newest.size > 0) this.forget(id);
       return undefined;
     }

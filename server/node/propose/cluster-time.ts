@@ -7,14 +7,14 @@
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, Term } from '../../raft/types.js';
 import type { Command } from '../../state/model/command.js';
-import { CLUSTER_TIME_PERIOD_MS, FREED_ON_CLOSE_LEVEL } from '../../state/session/session-limits.js';
+import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
 import type { StateMachine } from '../../state/state-machine.js';
 
 export interface ClusterTimeDeps {
   readonly raft: Pick<Raft, 'role' | 'term' | 'proposeOwn'>;
   /** Returns the current state machine and the last applied entry. */
   readonly state: () => {
-    readonly machine: Pick<StateMachine, 'sessions' | 'grants' | 'auth' | 'level'>;
+    readonly machine: Pick<StateMachine, 'sessions' | 'grants' | 'auth'>;
     readonly applied: EntryId;
   };
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
@@ -63,7 +63,7 @@ export class ClusterTime {
     const { machine } = this.#deps.state();
     const { sessions, grants } = machine;
     const passed = at - this.#leaderTerm.advancedTo;
-    const hasClosed = sessions.closedCount > 0 && machine.level >= FREED_ON_CLOSE_LEVEL;
+    const hasClosed = sessions.closedCount > 0;
     const isWanted = hasClosed || sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));
     return passed >= (grants.hasExpiringHolders ? EXPIRING_PERIOD_MS : CLUSTER_TIME_PERIOD_MS) || isWanted;
   }

@@ -12,7 +12,6 @@ import type { Caller } from '../../state/model/caller.js';
 import type { ChangeMemberCommand } from '../../state/model/command.js';
 import { levelOf } from '../../state/command-level.js';
 import type { MemberInfo } from '../../state/model/result.js';
-import { reserveUseOf } from '../../state/reserve.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
 import { isBatch } from '../codec/entry-batch.js';
@@ -102,19 +101,6 @@ export class ConfChanges {
       this.#voters().filter((voter) => voter !== leaving),
       (voter) => voter === raft.id || hasAnswered(voter),
     );
-  }
-
-  /**
-   * Whether this command may raise the feature level (cluster version) while a member is disconnected. Removing or
-   * replacing a member may, since it can be the disconnected one. So may raising an alarm, or all members could run out
-   * of space, and a write from the reserve, or the store could not drain.
-   */
-  isRepair(data: Uint8Array, level: number): boolean {
-    if (level < CHANGES_LEVEL || isBatch(data)) return false;
-    const { command } = decodeCommand(data);
-    if (reserveUseOf(command) !== undefined) return true;
-    if (command.kind === 'changeAlarm') return command.change === 'raise';
-    return command.kind === 'changeMember' && (command.change === 'remove' || command.change === 'replace');
   }
 
   #refusal({ change, id, peerUrls, replaces = 0n }: ChangeMemberCommand): Refusal | undefined {

@@ -155,11 +155,9 @@ export class Proposals {
     this.#refused.push(proposal);
   }
 
-  /** Requeues and returns rejected proposals. It runs once per tick: immediate retries would spin on a former leader. */
-  retryRefused(): readonly Proposal[] {
-    const pending = this.#refused.splice(0).filter(({ seq }) => this.#bySeq.has(seq));
-    for (const proposal of pending) this.#waiting.add(proposal);
-    return pending;
+  /** Requeues rejected proposals. It runs once per tick: immediate retries would spin on a former leader. */
+  retryRefused(): void {
+    for (const proposal of this.#refused.splice(0)) if (this.#bySeq.has(proposal.seq)) this.#waiting.add(proposal);
   }
 
   /**

@@ -5,9 +5,7 @@
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogIndex, NodeId } from '../../raft/types.js';
-import { hasFallback } from '../../state/command-level.js';
 import type { ClusterLevel } from './cluster-level.js';
-import { decodeCommand } from '../codec/command-codec.js';
 import { batchLengths, encodeBatch } from '../codec/entry-batch.js';
 import { SeenForwards } from './forwards.js';
 import { LIMITS } from '../limits.js';
@@ -21,15 +19,12 @@ export interface ProposalRouterDeps extends ConfChangesDeps {
     ConfChangesDeps['raft'];
   readonly proposals: Proposals;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
-  readonly level: Pick<ClusterLevel, 'reach' | 'lateRefusal'>;
+  readonly level: Pick<ClusterLevel, 'reach'>;
   readonly admission?: Pick<WriteAdmission, 'admit'> | undefined;
   readonly boot: number;
   /** A forwarded proposal that the leader has not acknowledged for this long is probably lost, and is resent. */
   readonly resendMs: number;
 }
-
-/** A request stops waiting for a late member this long before its deadline, so that its error names the member. */
-const REFUSAL_MARGIN_MS = 500;
 
 export class ProposalRouter {
   readonly #deps: ProposalRouterDeps;
@@ -51,7 +46,7 @@ export class ProposalRouter {
     if (raft.role === 'leader') {
       let start = 0;
       for (const length of batchLengths(waiting)) {
-        this.#place(waiting.slice(start, start + length), now);
+        this.#place(waiting.slice(start, start + length));
         start += length;
       }
       return;
@@ -65,8 +60,8 @@ export class ProposalRouter {
   }
 
   /**
-   * Returns whether the leader supports the proposal's feature level; if not, fails or requeues the proposal. An older
-   * leader would ignore the message, and the client would wait until its deadline.
+   * Returns whether the leader supports the proposal's feature level; if not, fails or requeues the proposal. A leader
+   * of the previous release cannot decode a newer command.
    */
   #isKnownToLeader(proposal: Proposal): boolean {
     if (proposal.level === 0) return true;
@@ -80,20 +75,11 @@ export class ProposalRouter {
   /** Retries rejected proposals and resends unacknowledged forwarded ones, which the leader deduplicates. */
   tick(now: number): void {
     const { raft, proposals, resendMs } = this.#deps;
-    for (const proposal of proposals.retryRefused()) this.#limitLevelWait(proposal, now);
+    proposals.retryRefused();
     this.#changes.tick();
     if (raft.role !== 'leader' && raft.leader !== 0n) {
       this.#forward(proposals.resend(raft.term, now - resendMs, now));
     }
-  }
-
-  /** Fails a proposal that the leader has put off, if it waits for a late member and should not wait longer. */
-  #limitLevelWait(proposal: Proposal, now: number): void {
-    const refusal = this.#deps.level.lateRefusal(proposal.level);
-    if (refusal === undefined) return;
-    const isDue = proposal.deadline - now <= REFUSAL_MARGIN_MS;
-    if (isDue || hasFallback(decodeCommand(proposal.data).command))
-      this.#deps.proposals.fail(proposal, oldMembers(refusal));
   }
 
   take(from: NodeId, forward: Forward): void {
@@ -114,8 +100,7 @@ export class ProposalRouter {
         if (this.#seen.wasRefused(key)) refused.push({ attempt, reason: 'retry' });
         continue;
       }
-      const levelResult =
-        forward.level === 0 ? 'reached' : level.reach(forward.level, this.#changes.isRepair(data, forward.level));
+      const levelResult = forward.level === 0 ? 'reached' : level.reach(forward.level);
       if (levelResult !== 'reached') {
         if (levelResult === 'later') refused.push({ attempt, reason: 'retry' });
         else refused.push({ attempt, reason: 'refused', refusal: unsupported(levelResult.refusal) });
@@ -146,17 +131,15 @@ export class ProposalRouter {
   }
 
   /** Appends the proposals as one log entry. */
-  #place(together: readonly Proposal[], now: number): void {
+  #place(together: readonly Proposal[]): void {
     const { proposals, level } = this.#deps;
     const needed = together[0]?.level ?? 0;
     const data = encodeBatch(together.map((proposal) => proposal.data));
-    const result = needed === 0 ? 'reached' : level.reach(needed, this.#changes.isRepair(data, needed));
+    const result = needed === 0 ? 'reached' : level.reach(needed);
     if (result !== 'reached') {
       for (const proposal of together) {
-        if (result === 'later') {
-          proposals.putBack(proposal);
-          this.#limitLevelWait(proposal, now);
-        } else proposals.fail(proposal, oldMembers(result.refusal));
+        if (result === 'later') proposals.putBack(proposal);
+        else proposals.fail(proposal, oldMembers(result.refusal));
       }
       return;
     }
@@ -204,7 +187,6 @@ export class ProposalRouter {
 const errorsOfRefusals: Readonly<Record<ForwardRefusal, (() => QuorateError) | undefined>> = {
   retry: undefined,
   tooManyRequests: tooManyUncommitted,
-  oldMembers: () => oldMembers('the leader reports that a member is not connected, or runs an older release'),
   refused: undefined,
 };
 

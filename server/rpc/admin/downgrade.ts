@@ -1,19 +1,17 @@
 /**
- * Maintenance.Downgrade. Quorate needs no preparation for a downgrade: members are replaced one by one, and a release
- * can join if it supports the cluster's feature level (the version number of the features in use). VALIDATE and ENABLE
+ * Maintenance.Downgrade. Quorate needs no preparation for a downgrade: members are replaced one by one, and the previous
+ * release can join if it supports the cluster's feature level (the version number of the features in use). VALIDATE and ENABLE
  * therefore only check the target release, and CANCEL fails.
  */
 import {
   type DowngradeRequest,
   DowngradeRequest_DowngradeAction as DowngradeAction,
 } from '@quorate/proto/etcd/maintenance.js';
-import { EARLIER_RELEASES } from '../../lib/feature-level.js';
+import { PREVIOUS_RELEASE } from '../../lib/feature-level.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 
-/** A version, optionally with the release's commit as build metadata: `0.2` or `0.1.0+febb792a`. */
+/** A version, optionally with the release's commit as build metadata: `0.10` or `0.10.0+1df4142c`. */
 const VERSION = /^v?(\d+\.\d+)(?:\.\d+)?(?:\+(\w+))?$/;
-
-const formatRelease = ({ version, commit }: (typeof EARLIER_RELEASES)[number]): string => `${version}.0+${commit}`;
 
 /** Throws unless the downgrade's target release supports `level`, the version of the features the cluster uses. */
 export function checkDowngrade({ action, version }: DowngradeRequest, level: number): void {
@@ -22,25 +20,16 @@ export function checkDowngrade({ action, version }: DowngradeRequest, level: num
     throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Downgrade: action ${action}`);
   }
   const [, minor, commit] = VERSION.exec(version) ?? [];
-  if (minor === undefined)
-    throw new QuorateError(
-      'DOWNGRADE_BAD_VERSION',
-      `${JSON.stringify(version)} is not a version such as 0.2 or 0.1.0+febb792a`,
-    );
-  // An ambiguous version selects its oldest release, so that a success holds for every release with that version.
-  const target = EARLIER_RELEASES.find(
-    (release) => release.version === minor && (commit === undefined || release.commit === commit),
-  );
-  if (target === undefined) {
-    const releases = EARLIER_RELEASES.map(formatRelease).join(', ');
-    throw new QuorateError(
-      'DOWNGRADE_BAD_TARGET',
-      `${version} is not one of the earlier releases of Quorate: ${releases}`,
-    );
+  const target = PREVIOUS_RELEASE;
+  const name = `${target.version}.0+${target.commit}`;
+  if (minor === undefined) {
+    const detail = `${JSON.stringify(version)} is not a version such as ${target.version} or ${name}`;
+    throw new QuorateError('DOWNGRADE_BAD_VERSION', detail);
   }
+  if (minor !== target.version || (commit !== undefined && commit !== target.commit))
+    throw new QuorateError('DOWNGRADE_BAD_TARGET', `${version} is not the previous release of Quorate, ${name}`);
   if (level > target.level) {
-    const possible = EARLIER_RELEASES.filter((release) => release.level >= level).map(formatRelease);
-    const detail = `the cluster uses features of level ${level}, and release ${formatRelease(target)} supports only up to level ${target.level}`;
-    throw new QuorateError('DOWNGRADE_BAD_TARGET', `${detail}; possible targets: ${possible.join(', ') || 'none'}`);
+    const detail = `the cluster uses features of level ${level}, and release ${name} supports only up to level ${target.level}`;
+    throw new QuorateError('DOWNGRADE_BAD_TARGET', detail);
   }
 }

@@ -25,10 +25,7 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, deps: LeaseD
 
   calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options }) => {
     // The SDK revokes its own leases in its session, so this call comes from outside the process of a lock's holder.
-    const reply = await leases.revoke(ID, options, true);
-    if (reply.whyNoDelay !== undefined)
-      deps.logger.warn('lease revoked without its lock-delay', { lease: ID.toString(16), reason: reply.whyNoDelay });
-    return headerOnly(reply);
+    return headerOnly(await leases.revoke(ID, options, true));
   });
 
   calls.serve(LeaseDefinition, leaseTimeToLive, async ({ ID, keys }, { options }) =>

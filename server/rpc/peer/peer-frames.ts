@@ -3,7 +3,7 @@ import * as wire from '@quorate/proto/quorate/internal/peer.js';
 import { assertNever } from '#common/assert.js';
 import { successionOf } from '#common/cluster-lineage.js';
 import { formatFinding } from '#common/member-findings.js';
-import { FEATURE_LEVEL } from '../../lib/feature-level.js';
+import { FEATURE_LEVEL, floorRefusal } from '../../lib/feature-level.js';
 import { safeInteger } from '../../lib/integers.js';
 import { memberName } from '../../lib/member-name.js';
 import { messageFromWire, messageToWire } from '../../node/codec/message-codec.js';
@@ -23,7 +23,7 @@ import { isErrorCode } from '../call/errors.js';
 
 /** Incremented when the meaning of a frame changes. Peers with different versions reject each other. */
 const PEER_PROTOCOL_VERSION = 1;
-/** The version of a handshake through an address hint. Older releases, which cannot check a directory ID, refuse it. */
+/** The version of a handshake through an address hint. The recipient must check the directory ID. */
 const HINTED_PROTOCOL_VERSION = 2;
 
 export type PeerChannel = 'control' | 'bulk';
@@ -104,7 +104,7 @@ export function helloRefusal(
   }
   if (hello.from === identity.memberId) return 'the sender claims the ID of this member';
   // An unknown member ID is accepted: the sender may have been added a moment ago, and may even be the leader.
-  return undefined;
+  return floorRefusal(hello.from, hello.level);
 }
 
 /** Decodes a handshake. Returns undefined for any other kind of frame. Throws MalformedMessage. */
@@ -164,7 +164,6 @@ export function encodeFrames(messages: readonly PeerMessage[]): readonly (readon
 const REASONS: Readonly<Record<ForwardRefusal, wire.ForwardRefusal>> = {
   retry: wire.ForwardRefusal.RETRY,
   tooManyRequests: wire.ForwardRefusal.TOO_MANY_REQUESTS,
-  oldMembers: wire.ForwardRefusal.OLD_MEMBERS,
   refused: wire.ForwardRefusal.REFUSED,
 };
 
@@ -257,8 +256,6 @@ function refusedFromWire({ attempt: number, reason, code, detail }: wire.Forward
   switch (reason) {
     case wire.ForwardRefusal.RETRY:
       return { attempt, reason: 'retry' };
-    case wire.ForwardRefusal.OLD_MEMBERS:
-      return { attempt, reason: 'oldMembers' };
     case wire.ForwardRefusal.REFUSED: {
       // A newer leader may send an error code that this release does not know.
       const refusal = isErrorCode(code)

@@ -25,7 +25,7 @@ const TIMEOUT_MS = 1_500;
 /** The maximum size of one member's report. A member omits its oldest events to stay below it. */
 const REPORT_BYTES_MAX = 512 * 1024;
 
-/** A peer's diagnosis. `problem` is empty if the peer responded. An older release responds without `look`. */
+/** A peer's diagnosis. `problem` is empty if the peer responded. */
 export interface PeerReport extends InspectReply {
   readonly problem: string;
 }
@@ -77,8 +77,7 @@ export class PeerReports {
     const request = encodeMessage(DelegateRequest, DelegateRequest.create({ ...task, hello: greeting }));
     const timeoutMs = (task.transferTo ?? 0n) === 0n ? TIMEOUT_MS : TRANSFER_TIMEOUT_MS;
     const reply = await callPeer(target, DELEGATE_PATH, request, timeoutMs).catch((error: Partial<ServiceError>) => {
-      const isOld = error.code === status.UNIMPLEMENTED;
-      throw new Error(isOld ? 'the other member runs an older release' : error.details || messageOf(error));
+      throw new Error(error.details || messageOf(error));
     });
     return decodeMessage(DelegateReply, reply);
   }
@@ -106,7 +105,6 @@ export class PeerReports {
       return { ...decodeMessage(InspectReply, reply), problem: '' };
     } catch (error) {
       const { code, details } = error as Partial<ServiceError>;
-      if (code === status.UNIMPLEMENTED) return noReport('');
       if (code === status.DEADLINE_EXCEEDED) return noReport(`no response within ${TIMEOUT_MS} ms`);
       return noReport(details || messageOf(error));
     }

@@ -11,6 +11,7 @@ import { type EndpointUrl, parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { Clock } from '../../lib/clock.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { Logger } from '../../lib/logger.js';
+import { LogThrottle } from '../../lib/log-throttle.js';
 import { PeerStatsTable } from '../../stats/peer-stats.js';
 import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
@@ -47,6 +48,8 @@ const CHANNELS: readonly PeerChannel[] = ['control', 'bulk'];
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** A snapshot transfer is canceled if it makes no progress for this long. */
 const SNAPSHOT_STALL_MS = 30_000;
+/** A refused peer redials several times per second, so each reason is logged only this often. */
+const REFUSAL_LOG_MS = 10_000;
 
 /** The URLs of each peer, by member ID. Connection attempts rotate through them. */
 export type PeerUrls = ReadonlyMap<bigint, readonly string[]>;
@@ -90,6 +93,7 @@ export class GrpcPeerTransport implements PeerTransport {
   /** The sender's member ID for each incoming stream whose handshake was accepted. */
   readonly #senders = new Map<MessageStream, bigint>();
   readonly #stats: PeerStatsTable;
+  readonly #refusals: LogThrottle;
   #peers: PeerUrls;
   #removed: ReadonlySet<bigint> = new Set();
   #listeners: Listeners | undefined;
@@ -102,6 +106,7 @@ export class GrpcPeerTransport implements PeerTransport {
     const identity = { ...deps.identity, directoryId, processId: randomBytes(8).readBigUInt64BE() };
     this.#deps = { ...deps, identity };
     this.#peers = deps.peers;
+    this.#refusals = new LogThrottle(deps.clock, REFUSAL_LOG_MS);
     this.#stats = deps.stats ?? new PeerStatsTable(deps.clock);
     const { describe, admit, openState, clock, logger } = deps;
     const methods = new MethodRegistry();
@@ -176,7 +181,7 @@ export class GrpcPeerTransport implements PeerTransport {
     return hintedRoute(hint, this.#peers.get(peer) ?? [], this.#advertisedUrls.get(peer) ?? []);
   }
 
-  /** Stores the source of an accepted handshake. An older release has no directory ID, so it gets no hint. */
+  /** Stores the source of an accepted handshake. A peer without a directory ID gets no hint. */
   #learnHint({ from, directoryId }: Hello, address: string): PeerRoute | undefined {
     const ip = sourceIpOf(address);
     const hint = ip === undefined || directoryId === 0n ? undefined : { ip, directoryId };
@@ -373,7 +378,8 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   #refuse(stream: MessageStream, reason: string, level: 'debug' | 'error' = 'error'): void {
-    this.#deps.logger[level]('peer refused', { peer: stream.credentials.address(), reason });
+    if (level === 'debug' || this.#refusals.isDue(reason))
+      this.#deps.logger[level]('peer refused', { peer: stream.credentials.address(), reason });
     stream.end({ code: status.FAILED_PRECONDITION, details: reason });
   }
 

@@ -238,7 +238,7 @@ export class SessionRequests {
         });
       case 'leaseRevoke': {
         const { ID: id, forced, lost, blocked, canceled } = operation.value;
-        const command = forced ? this.#deps.sessions.forcedRevokeCommand(id) : ({ kind: 'leaseRevoke', id } as const);
+        const command = { kind: 'leaseRevoke', id, ...(forced && { isForced: true as const }) } as const;
         if (lost) return { ...command, isLost: true, ...(blocked && { wasBlocked: true }) };
         return canceled ? { ...command, isCanceled: true } : command;
       }

@@ -1,6 +1,6 @@
 /**
  * Permission rules that only the member that receives a request checks, in addition to authorize.ts. Apply must not use them:
- * members of older releases apply the same log without them (adr/0020).
+ * stored logs were applied without them, and must replay identically (adr/0020).
  */
 import type { TxnOp } from '../model/command.js';
 import type { LeaseView } from '../lease/lease-table.js';

@@ -77,7 +77,6 @@ export type GrantView = Pick<
   | 'isCurrent'
   | 'onLease'
   | 'namesOnLease'
-  | 'hasLockDelay'
   | 'owners'
   | 'expiringOwners'
 >;
@@ -184,11 +183,6 @@ export class GrantTable {
   /** The number of holders and waiters on a lease. A large request counts as several. */
   onLease(lease: bigint): number {
     return (this.#leases.get(lease)?.size ?? 0) + (this.#extraLoads.get(lease) ?? 0);
-  }
-
-  /** Whether any holder or waiter on the lease has requested a lock-delay. */
-  hasLockDelay(lease: bigint): boolean {
-    return [...(this.#leases.get(lease)?.values() ?? [])].some(({ lockDelayMs }) => lockDelayMs > 0);
   }
 
   namesOnLease(lease: bigint): readonly ByteString[] {
@@ -336,7 +330,7 @@ export class GrantTable {
     const load = this.onLease(request.lease);
     const extra = extraLoadOf(request);
     if (load + extra >= ENTRIES_PER_LEASE_MAX) {
-      // Sessions store the text, so for small requests it must equal that of older releases.
+      // Sessions store the text, so for small requests it must not change: stored logs must replay identically.
       const large = extra === 0 ? '' : `, and this request counts as ${extra + 1}, at most ${ENTRIES_PER_LEASE_MAX}`;
       return refuse('TOO_MANY_GRANTS', `${load} on lease ${request.lease} already${large}`);
     }

@@ -192,7 +192,7 @@ export interface LeaseGrantCommand {
 }
 
 interface LossReport {
-  /** The lease has expired in its client. Older members ignore this field, so it must not affect replicated state. */
+  /** The lease has expired in its client. The field has no feature level, so it must not affect replicated state. */
   readonly isLost?: true;
 }
 
@@ -223,7 +223,7 @@ export interface LeaseExpireCommand {
 }
 
 export interface ExpiredLease extends LeaseGranted {
-  /** The time since the last renewal or the disconnect. Older members drop it, so it must not affect replicated state. */
+  /** The time since the last renewal or the disconnect. It has no feature level, so it must not affect replicated state. */
   readonly silentMs?: number;
 }
 

@@ -44,7 +44,7 @@ export interface LeaseInfo {
   readonly remainingMs: number;
   /** The index of the log entry that granted the lease. It distinguishes leases that reuse an ID. */
   readonly grantedIndex: number;
-  /** The ID of the user that created the lease. Older releases do not record it, so apply must not depend on it. */
+  /** The ID of the user that created the lease. Stored leases may lack it, so apply must not depend on it. */
   readonly owner?: number;
   /** Without a user, the name of the client whose session created the lease. Apply must not depend on it either. */
   readonly client?: string;

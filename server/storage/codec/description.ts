@@ -1,5 +1,6 @@
 /** A member's description of its cluster, sent to a peer that is about to join or bootstrap. */
 import { DescribeReply } from '@quorate/proto/quorate/internal/peer.js';
+import { FEATURE_LEVEL } from '../../lib/feature-level.js';
 import type { MemberRecord } from '../../state/model/result.js';
 import type { BootstrapDisks } from '../data-dir/bootstrap-disks.js';
 import type { NamedPeer } from '../data-dir/identity.js';
@@ -10,14 +11,16 @@ export interface Description {
   /** Includes removed members. Empty if the responding member has not bootstrapped the cluster yet. */
   readonly members: readonly MemberRecord[];
   readonly bootstrapDisks: BootstrapDisks;
-  /** Undefined if the member is still starting, or has an older release. */
+  /** Undefined if the member is still starting. */
   readonly hasLeader?: boolean | undefined;
-  /** During a pending restore, the cluster ID of the founder that the member has chosen, or 0. Older releases omit it. */
+  /** During a pending restore, the cluster ID of the founder that the member has chosen, or 0. */
   readonly vote?: bigint | undefined;
   /** If the cluster is provisional, the members of which a majority has yet to join. */
   readonly awaitedMembers?: readonly NamedPeer[];
-  /** A member whose ID derives from its peer URLs and the responder's current cluster token. Older releases omit it. */
+  /** A member whose ID derives from its peer URLs and the responder's current cluster token. */
   readonly tokenMember?: bigint | undefined;
+  /** The highest feature level that the responder supports. `encodeDescription` sets it. 0.10.0 omits it. */
+  readonly level?: number | undefined;
 }
 
 export function encodeDescription(description: Description): Buffer {
@@ -27,7 +30,13 @@ export function encodeDescription(description: Description): Buffer {
     peerUrls: [...peerUrls],
   }));
   const disks = [...bootstrapDisks].map(([member, disk]) => ({ member, disk }));
-  const message = { ...others, members: members.map(memberMessage), founders: disks, awaitedMembers };
+  const message = {
+    ...others,
+    members: members.map(memberMessage),
+    founders: disks,
+    awaitedMembers,
+    level: FEATURE_LEVEL,
+  };
   return Buffer.from(DescribeReply.encode(message).finish());
 }
 

@@ -29,7 +29,7 @@ export function hashWrite(write: StateWrite): number | undefined {
     const { lastPlace, lastToken, changes } = write.clock;
     return mixed(mixed(mixed(GRANT_CLOCK, lastPlace), lastToken), changes) >>> 0;
   }
-  // Hash a lease without its owner, so that the hash matches that of older releases, which do not store owners. The
+  // Hash a lease without its owner, because one member's stored lease may lack the owner that another has. The
   // first argument of `stateOp` (which stored copy of the state to write) does not affect the hash, so 0 will do.
   if (write.kind === 'putLease' && (write.lease.owner ?? write.lease.client) !== undefined) {
     return hashRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0, client: '' } }));

@@ -35,30 +35,25 @@ export const SMALL_REVISION_MAX = 10 ** 14 - 1;
 const SMALL_REVISIONS_PER_MS = 100;
 /** The cap of a small first revision, reached in 2054. It leaves 10^13 revisions of 14 digits. */
 const SMALL_FIRST_REVISION_MAX = 9 * 10 ** 13;
-/** Precedes the creation time in a disk ID, where releases without `--small-revisions` take it as part of the name. */
+/** Precedes the creation time in the disk ID of a member with `--small-revisions`. */
 const SMALL_MARK = '+small';
 
-/** Begins the disk ID of a member that derives the cluster ID from the disk IDs. Releases up to 0.3 do not. */
+/** Begins every new disk ID. A cluster with a stored disk ID that lacks it has the cluster ID that its flags give. */
 export const SEED_MARK = 'seed-';
 
-/** Returns whether the releases of all initial members derive the cluster ID from the disk IDs. */
+/** Returns whether the cluster ID derives from these disk IDs. */
 export function seedsClusterId(bootstrapDisks: BootstrapDisks): boolean {
   return bootstrapDisks.size > 0 && [...bootstrapDisks.values()].every((disk) => disk.startsWith(SEED_MARK));
 }
 
-/** Returns the part of a disk ID that states its member's feature level. Older releases take it as part of the name. */
+/** Returns the part of a disk ID that states its member's feature level. */
 export function levelMark(level: number): string {
   return `+level${level}`;
 }
 
-/** Returns the feature level that each initial member supported at bootstrap, if its disk ID states one. */
-export function bootstrapLevels(bootstrapDisks: BootstrapDisks): ReadonlyMap<NodeId, number> {
-  const levels = new Map<NodeId, number>();
-  for (const [id, disk] of bootstrapDisks) {
-    const digits = /\+level(\d{1,9})/.exec(disk)?.[1];
-    if (digits !== undefined) levels.set(id, Number(digits));
-  }
-  return levels;
+/** Returns the feature level of the release that created a disk ID, or 0 if the ID states none. */
+export function levelInDiskId(disk: string): number {
+  return Number(/\+level(\d{1,9})/.exec(disk)?.[1] ?? 0);
 }
 
 /** Returns a disk ID that consists of the unique `name`, the member's `--small-revisions` and the creation time. */
@@ -87,7 +82,7 @@ export function firstNumberOf(bootstrapDisks: BootstrapDisks): number {
   return numberAt(newest);
 }
 
-/** Returns whether all initial members requested small revisions, which also proves that their releases support them. */
+/** Returns whether all initial members requested small revisions. */
 export function hasSmallRevisions(bootstrapDisks: BootstrapDisks): boolean {
   return bootstrapDisks.size > 0 && [...bootstrapDisks.values()].every((disk) => disk.includes(`${SMALL_MARK}@`));
 }

@@ -10,13 +10,13 @@ import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
 /** The format version of the identity file. The database is versioned separately, in formats.ts. */
 const IDENTITY_FORMAT = 1;
-/** The format version while a restore is pending. Builds that would ignore `pendingRestore` refuse this version. */
+/** The format version while a restore is pending. */
 const PENDING_RESTORE_FORMAT = 2;
-/** The format version while releases up to 0.2 would start the member in an unsafe way. */
+/** The format version while a member waits for a majority, is held by a conflict, or bootstraps with small revisions. */
 const HELD_FORMAT = 3;
-/** The format version while releases up to 0.3 would serve a removed member, or bootstrap with another cluster ID. */
+/** The format version of a removed member, and during a bootstrap whose cluster ID derives from the disk IDs. */
 const LASTING_FORMAT = 4;
-/** The format version while releases up to 0.5 would start a member despite its `logFault`. */
+/** The format version of a member with a `logFault`. */
 const FAULTY_LOG_FORMAT = 5;
 const FORCED_FROM_MAX = 16;
 
@@ -195,18 +195,12 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
 function formatOf({ phase, pendingRestore, guard, bootstrapDisks, isRemoved, logFault }: StoredIdentity): number {
   if (logFault !== undefined) return FAULTY_LOG_FORMAT;
   if (isRemoved === true || (phase !== 'ready' && seedsClusterId(bootstrapDisks))) return LASTING_FORMAT;
-  // An older release would finish this bootstrap at another revision than its peers.
   if (phase !== 'ready' && hasSmallRevisions(bootstrapDisks)) return HELD_FORMAT;
   if (pendingRestore?.waitsFor === 'majority' || guard?.conflict !== undefined) return HELD_FORMAT;
   return pendingRestore !== undefined || phase === 'joining' ? PENDING_RESTORE_FORMAT : IDENTITY_FORMAT;
 }
 
-/**
- * Returns the identity.json field for the disk IDs of the initial members. IDs that contain a timestamp make the
- * cluster start at a higher revision, which older releases do not implement, so they go in `datedFounders`, a field
- * that those releases ignore. An older release then generates a new ID, which its peers notice, instead of silently
- * bootstrapping at revision 1.
- */
+/** Returns the identity.json field for the disk IDs of the initial members: `datedFounders` if all contain a timestamp. */
 function bootstrapDisksField(bootstrapDisks: BootstrapDisks): 'founders' | 'datedFounders' {
   return [...bootstrapDisks.values()].every(isDated) ? 'datedFounders' : 'founders';
 }

@@ -1,7 +1,7 @@
 /**
  * The file `revision-times`, from which a restarted member knows the age of its history. Its first line is the cluster ID,
  * the second is the Unix time of the save in milliseconds, and each further line has a time and the revision at that time.
- * Only the differences between the times are used. Releases before 0.7.0 omit the second line, and read absolute times.
+ * Only the differences between the times are used. A stored file may lack the second line.
  * If it is lost or damaged, the member keeps its history for one more retention period.
  */
 import { readFile } from 'node:fs/promises';

@@ -20,7 +20,7 @@ import { settingElement, userElement } from './etcd-records.js';
 import { appliedElement, OWN_BUCKET, ownElement, userIdElement } from './own-state.js';
 
 const SLICE_RECORDS = 512;
-/** The key of the cluster ID in the `meta` bucket. Its value is text, because older releases read 8 bytes as an integer. */
+/** The key of the cluster ID in the `meta` bucket. Its value is text. */
 const CLUSTER_ID_KEY = 'quorateClusterId';
 
 /** Locates the current copy (generation) of the replicated state in the files of an open engine. */
@@ -194,7 +194,7 @@ function metaElements({ applied, compactedRevision }: StateRecords, clusterId: b
   ].toSorted(byKey);
 }
 
-/** Returns the ID of the cluster that a backup was taken from. Backups of etcd and of releases up to 0.3 have none. */
+/** Returns the ID of the cluster that a backup was taken from. A backup may have none, as etcd's never do. */
 export function clusterIdOfBackup(backup: BoltReader): bigint | undefined {
   for (const elements of backup.entries('meta')) {
     const text = elements.find(({ key }) => key.toString() === CLUSTER_ID_KEY)?.value.toString() ?? '';

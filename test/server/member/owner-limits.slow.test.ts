@@ -5,14 +5,13 @@ import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { isHeapReserved, withReserve } from '../../../server/lib/owners.js';
 import { AS_MEMBER } from '../../../server/member/member.js';
 import { STATE_LIMITS } from '../../../server/member/owner-limits.js';
-import { FEATURES } from '../../../server/node/options.js';
 import type { Command } from '../../../server/state/model/command.js';
+import { StateMachine } from '../../../server/state/state-machine.js';
 import { SdkCluster } from '../../client/sdk-cluster.js';
 import { acquire, lockNames } from '../state/grant-commands.js';
 
-async function start(known = FEATURES.known) {
+async function start() {
   const cluster = new SdkCluster(1);
-  cluster.nodes.releaseOf = () => ({ ...FEATURES, known });
   await cluster.startAll();
   onTestFinished(() => expect(cluster.nodes.fatals).toEqual([]));
   const warnings: string[] = [];
@@ -36,39 +35,41 @@ it('at the limit on leases, only an owner that uses little gets one, until the r
   expect(warnings).toEqual([expect.stringContaining('refused a request with TOO_MANY_LEASES')]);
 });
 
-it.each([6, 7])(
-  'the limit on sessions has a reserve only if level 7 can be reached (release level %i)',
-  async (known) => {
-    const { cluster, connect, machine, warnings } = await start(known);
-    const open: Command = { kind: 'sessionOpen', clientName: 'leaky 0123456789abcdef', ttlMs: 300_000 };
-    while (machine.sessions.size < STATE_LIMITS.sessions.limit - 1) machine.apply(open);
-    await cluster.clock.advance(500);
-    expect(machine.level).toBe(0);
-    await connect('leaky');
-    await expect(connect('leaky')).rejects.toThrow('TOO_MANY_SESSIONS');
-    expect(warnings).toEqual([expect.stringContaining('client:leaky has 65536')]);
-    const [good] = await Promise.allSettled([connect('good')]);
-    expect([good.status, machine.level]).toEqual(known === 7 ? ['fulfilled', 7] : ['rejected', 0]);
-  },
-);
+it('the limit on sessions has a reserve', async () => {
+  const { cluster, connect, machine, warnings } = await start();
+  const open: Command = { kind: 'sessionOpen', clientName: 'leaky 0123456789abcdef', ttlMs: 300_000 };
+  while (machine.sessions.size < STATE_LIMITS.sessions.limit - 1) machine.apply(open);
+  await cluster.clock.advance(500);
+  await connect('leaky');
+  await expect(connect('leaky')).rejects.toThrow('TOO_MANY_SESSIONS');
+  expect(warnings).toEqual([expect.stringContaining('client:leaky has 65536')]);
+  const [good] = await Promise.allSettled([connect('good')]);
+  expect(good.status).toBe('fulfilled');
+});
 
-it.each([6, 7])(
-  'the limit on lock names has a reserve only if level 7 can be reached (release level %i)',
-  async (known) => {
-    const { cluster, connect, machine } = await start(known);
-    const [leaky, good] = [await connect('leaky'), await connect('good')];
-    for (let n = 0; n < 10; n += 1) await cluster.run(leaky.lease.grant({ ttl: 60_000 }));
-    for (const { id } of machine.leases.all())
-      for (let n = 0; n < 625; n += 1)
-        machine.apply(acquire(`${id}/${n}`, id, { names: lockNames(16, `${id}/${n}/`) }));
-    await cluster.clock.advance(500);
-    await expect(cluster.run(leaky.mutex('a').acquire())).rejects.toThrow('100000 locks, at most 100000');
-    const [lock] = await Promise.allSettled([cluster.run(good.mutex('a').acquire())]);
-    expect(lock.status).toBe(known === 7 ? 'fulfilled' : 'rejected');
-  },
-);
+it('the limit on lock names has a reserve', async () => {
+  const { cluster, connect, machine } = await start();
+  const [leaky, good] = [await connect('leaky'), await connect('good')];
+  for (let n = 0; n < 10; n += 1) await cluster.run(leaky.lease.grant({ ttl: 60_000 }));
+  for (const { id } of machine.leases.all())
+    for (let n = 0; n < 625; n += 1) machine.apply(acquire(`${id}/${n}`, id, { names: lockNames(16, `${id}/${n}/`) }));
+  await cluster.clock.advance(500);
+  await expect(cluster.run(leaky.mutex('a').acquire())).rejects.toThrow('100000 locks, at most 100000');
+  const [lock] = await Promise.allSettled([cluster.run(good.mutex('a').acquire())]);
+  expect(lock.status).toBe('fulfilled');
+});
 
-it('the owners survive a restart without a feature level, and are forgotten with their last item', async () => {
+it('a log from below feature level 7 replays without the reserve of sessions', () => {
+  const machine = StateMachine.create({ members: [] });
+  const open: Command = { kind: 'sessionOpen', clientName: 'app', ttlMs: 300_000 };
+  machine.apply({ kind: 'raiseLevel', level: 6 });
+  while (machine.sessions.size < STATE_LIMITS.sessions.limit) machine.apply(open);
+  expect(machine.apply(open).outcome.ok).toBe(false);
+  machine.apply({ kind: 'raiseLevel', level: 7 });
+  expect(machine.apply(open).outcome.ok).toBe(true);
+});
+
+it('the owners survive a restart, and are forgotten with their last item', async () => {
   const { cluster, connect } = await start();
   const client = await connect('app');
   await cluster.run(client.mutex('m').acquire());
@@ -76,7 +77,7 @@ it('the owners survive a restart without a feature level, and are forgotten with
   await cluster.start(1n);
   const { node, diagnosis, leases } = await cluster.nodes.untilLeader();
   const owners = () => Object.values(STATE_LIMITS).flatMap((one) => [...one.tally(node.machine).owners()]);
-  expect([node.machine.level, owners()]).toEqual([0, ['app', 'app', 'app', 'app']]);
+  expect(owners()).toEqual(['app', 'app', 'app', 'app']);
   const owned = await cluster.run(diagnosis.ownedLeases('client:app', false, AS_MEMBER));
   expect(owned).toMatchObject({ leases: 1, keys: 0, locks: 1 });
   await cluster.run(leases.revoke(owned.ids[0] ?? 0n));

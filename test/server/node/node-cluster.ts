@@ -109,8 +109,6 @@ export class NodeCluster {
   diskCallMsOf: (id: bigint) => number = () => 0;
   /** Returns the features of the release that a member runs after its next start. */
   releaseOf: (id: bigint) => Features = () => FEATURES;
-  /** The feature levels that each member has seen. They survive its restarts. */
-  readonly peerLevels = new Map<bigint, Map<bigint, number>>();
   /** Returns the heap of a member after its next start. By default, no heap is limited. */
   heapOf: (id: bigint) => HeapAccount | undefined = () => undefined;
   /** The members whose data directory counts as damaged. */
@@ -163,10 +161,7 @@ export class NodeCluster {
     const stats = new Stats(process);
     const transport = new TransportTap(this.#transport(id, process, features.known, stats));
     const heap = this.heapOf(id);
-    const peerLevels = this.peerLevels.get(id) ?? new Map<bigint, number>();
-    this.peerLevels.set(id, peerLevels);
     const node = new RaftNode({
-      peerLevels,
       heap,
       store,
       loaded,

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { FEATURE_LEVEL } from '../../../server/lib/feature-level.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import type { PeerMessage } from '../../../server/node/ports.js';
 import { QuorumClock } from '../../../server/node/quorum-clock.js';
@@ -10,8 +11,6 @@ const START = Date.UTC(2030, 0, 1);
 /** Members whose wall clocks are off by `offsets`. Messages pass through the wire format and arrive at once. */
 class Members {
   readonly running = new Map<number, QuorumClock>();
-  /** The members that run 0.2.0. */
-  readonly old = new Set<number>();
   /** The rates of the monotonic clocks. */
   readonly rates: number[] = [];
   /** How far the monotonic clocks have jumped. */
@@ -32,7 +31,7 @@ class Members {
       const clock = new QuorumClock({
         raft: { id: BigInt(id), conf: { voters: this.voters, learners: [] } },
         boot: 2,
-        transport: { send, levelOf: (to) => (this.old.has(Number(to)) ? 5 : 6) },
+        transport: { send, levelOf: () => FEATURE_LEVEL },
         clock: { now: () => this.#nowOf(id), wallTime: () => START + this.#now + (this.offsets[id] ?? 0) },
         logger: silentLogger,
         options: { electionMs: 1_000 },
@@ -88,14 +87,6 @@ describe.each([HOUR, -HOUR])('QuorumClock with one wall clock that is off by %d 
     const later = Math.max(0, offset / 1_000);
     expect(members.errors).toEqual([later, later]);
     expect(members.start([2]).errors).toEqual([later, later, later]);
-  });
-
-  it('returns its own wall clock until enough members are upgraded', () => {
-    const members = new Members([offset, 0, 0]);
-    members.old.add(2);
-    expect(members.start([0, 1]).advance(60_000).errors).toEqual([offset / 1_000, 0]);
-    members.old.clear();
-    expect(members.start([2]).errors).toEqual([0, 0, 0]);
   });
 
   it('keeps true time on a learner that knows only the wrong member as a voter', () => {

@@ -71,10 +71,6 @@ export class FakeSessions implements SessionMember {
     return false;
   }
 
-  forcedRevokeCommand(id: bigint) {
-    return { kind: 'leaseRevoke', id, isForced: true } as const;
-  }
-
   grantCommand({ id, ttl }: { id: bigint; ttl: bigint }): LeaseGrantCommand {
     if (ttl > 100n) throw new QuorateError('LEASE_TTL_TOO_LARGE', `${ttl} s, at most 100`);
     return { kind: 'leaseGrant', id: id === 0n ? 77n : id, ttlMs: Number(ttl) * 1000 };

@@ -276,7 +276,7 @@ export interface LogCommand {
     | undefined;
   /**
    * The requester, for permission checks: 0 if anonymous, 1 for a cluster member, and otherwise a user's login ID. It
-   * takes effect from feature level 3, so older releases can ignore it.
+   * takes effect from feature level 3.
    */
   caller: bigint;
   /** Lets a put or a transaction use the reserve during a NOSPACE alarm. Requires feature level 6. */

@@ -45,8 +45,6 @@ export const ForwardRefusal = {
   RETRY: 1,
   /** TOO_MANY_REQUESTS - The leader is at its limit of in-flight proposals. */
   TOO_MANY_REQUESTS: 2,
-  /** OLD_MEMBERS - Some member does not support the required feature level, or is disconnected. Only for a LeveledForward. */
-  OLD_MEMBERS: 3,
   /** REFUSED - The proposal failed a safety check, such as a membership change that would lose quorum, or does not fit into a heap. */
   REFUSED: 4,
   UNRECOGNIZED: -1,
@@ -58,7 +56,6 @@ export namespace ForwardRefusal {
   export type UNSPECIFIED = typeof ForwardRefusal.UNSPECIFIED;
   export type RETRY = typeof ForwardRefusal.RETRY;
   export type TOO_MANY_REQUESTS = typeof ForwardRefusal.TOO_MANY_REQUESTS;
-  export type OLD_MEMBERS = typeof ForwardRefusal.OLD_MEMBERS;
   export type REFUSED = typeof ForwardRefusal.REFUSED;
   export type UNRECOGNIZED = typeof ForwardRefusal.UNRECOGNIZED;
 }
@@ -102,10 +99,10 @@ export interface Hello {
   level: number;
   /** The sender's peer URLs, in case the receiver has not yet learned that the sender joined or moved. */
   peerUrls: string[];
-  /** A random ID of the sender's process, or 0 from older releases. A new ID shows that the sender has restarted. */
+  /** A random ID of the sender's process. A new ID shows that the sender has restarted. */
   processId: bigint;
   /**
-   * A random ID that the sender takes at each start, or 0 from older releases. Unlike the cluster ID and the member ID, it
+   * A random ID that the sender takes at each start. Unlike the cluster ID and the member ID, it
    * differs between installations that have equal peer URLs.
    */
   directoryId: bigint;
@@ -207,10 +204,7 @@ export interface Forward {
   proposals: ForwardedProposal[];
 }
 
-/**
- * Forwarded proposals that require a feature level. A leader from before feature levels ignores this frame type, so it
- * never appends a command that it cannot apply.
- */
+/** Forwarded proposals that require a feature level. */
 export interface LeveledForward {
   /** The cluster feature level that the forwarded commands require, at least 1. */
   level: number;
@@ -345,7 +339,7 @@ export interface AdmitRequest {
 export interface AdmitReply {
 }
 
-/** Identifies the kind of caller. Older releases send and read no fields. */
+/** Identifies the kind of caller. */
 export interface DescribeRequest {
   /** Whether the caller was restored from a backup, and has yet to found or join the new cluster. */
   hasPendingRestore: boolean;
@@ -359,18 +353,22 @@ export interface DescribeReply {
   members: MemberRecord[];
   /** The random IDs that identify the initial members' data directories. Before bootstrap, only the responder's own. */
   founders: FoundingDisk[];
-  /** Whether the responder knows a leader. Unset while it starts, and in older releases. */
+  /** Whether the responder knows a leader. Unset while it starts. */
   hasLeader?:
     | boolean
     | undefined;
-  /** During a pending restore, the cluster ID of the founder that the responder has chosen, or 0. Unset in older releases. */
+  /** During a pending restore, the cluster ID of the founder that the responder has chosen, or 0. */
   vote?:
     | bigint
     | undefined;
   /** If the cluster is provisional, the members of which a majority has yet to join. */
   awaitedMembers: AwaitedMember[];
-  /** A member whose ID derives from its peer URLs and the responder's current cluster token. Unset in older releases. */
-  tokenMember?: bigint | undefined;
+  /** A member whose ID derives from its peer URLs and the responder's current cluster token. */
+  tokenMember?:
+    | bigint
+    | undefined;
+  /** The highest feature level that the responder's release supports. 0.10.0 omits it. */
+  level?: number | undefined;
 }
 
 /** A member as the flags of a restore named it. */
@@ -2555,6 +2553,7 @@ function createBaseDescribeReply(): DescribeReply {
     vote: undefined,
     awaitedMembers: [],
     tokenMember: undefined,
+    level: undefined,
   };
 }
 
@@ -2589,6 +2588,9 @@ export const DescribeReply: MessageFns<DescribeReply> = {
         throw new globalThis.Error("value provided for field message.tokenMember of type fixed64 too large");
       }
       writer.uint32(57).fixed64(message.tokenMember);
+    }
+    if (message.level !== undefined) {
+      writer.uint32(64).uint32(message.level);
     }
     return writer;
   },
@@ -2662,6 +2664,14 @@ export const DescribeReply: MessageFns<DescribeReply> = {
             message.tokenMember = reader.fixed64() as bigint;
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.level = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2688,6 +2698,7 @@ export const DescribeReply: MessageFns<DescribeReply> = {
     message.tokenMember = (object.tokenMember !== undefined && object.tokenMember !== null)
       ? BigInt(object.tokenMember)
       : undefined;
+    message.level = object.level ?? undefined;
     return message;
   },
 };

@@ -176,7 +176,7 @@ export interface Heartbeat {
   commit: bigint;
   /** The ID of the latest batch of reads that awaits confirmation of leadership, or 0 if there is none. */
   readToken: bigint;
-  /** Absent from 0.3.0 and older. */
+  /** The leader's view of this follower. */
   view: LeaderView | undefined;
 }
 
@@ -194,7 +194,7 @@ export interface LeaderView {
 export interface HeartbeatResponse {
   /** The `read_token` of the heartbeat. */
   readToken: bigint;
-  /** Absent from 0.3.0 and older, and while the follower installs a snapshot. */
+  /** Absent while the follower installs a snapshot. */
   delays: Delays | undefined;
 }
 

@@ -58,7 +58,7 @@ export interface AppliedPoint {
   revision: bigint;
   /** The cluster's feature level (command set version) at `index`. A release that lacks it refuses to load the state. */
   level: number;
-  /** The state hash at `index`. If absent, an older release wrote this record, and hashing restarts here. */
+  /** The state hash at `index`. If a record lacks it, hashing restarts here. */
   sum:
     | StateSum
     | undefined;
@@ -126,7 +126,7 @@ export interface StoredLease {
   remainingMs: bigint;
   /** The index of the log entry that created the lease. */
   grantedIndex: bigint;
-  /** The ID of the user who created the lease, or 0 if unknown. Older releases drop it, so the state hash excludes it. */
+  /** The ID of the user who created the lease, or 0 if unknown. Stored leases may lack it, so the state hash excludes it. */
   owner: bigint;
   /** Without a user, the name of the client that created the lease. May be empty. The state hash excludes it too. */
   client: string;

@@ -188,13 +188,13 @@ export interface GrantAcquireResponse {
     | undefined;
   /**
    * An encoded etcdserverpb.RangeResponse with the existing keys of `read`, at one revision at which the request held the
-   * lock. If it is absent, the client must read them itself: they exceed 64 KiB, permission is missing, the lock is gone,
-   * or the member is older than 0.4.0.
+   * lock. If it is absent, the client must read them itself: they exceed 64 KiB, permission is missing, or the lock
+   * is gone.
    */
   values?:
     | Buffer
     | undefined;
-  /** With `subscribed`: the queue is long, so the client should use `if_surplus` shortly before its deadline. Since 0.6.0. */
+  /** With `subscribed`: the queue is long, so the client should use `if_surplus` shortly before its deadline. */
   crowded?: boolean | undefined;
 }
 
@@ -213,13 +213,13 @@ export interface GrantAwaitRequest {
   untilLost: boolean;
   /** Instead of waiting only to acquire the lock, wait until this request holds it and another request is waiting. */
   untilWanted: boolean;
-  /** Respond at once, and subscribe the stream to the event. See GrantNotice. Members before 0.4.0 ignore it and wait. */
+  /** Respond at once, and subscribe the stream to the event. See GrantNotice. */
   subscribe?:
     | boolean
     | undefined;
   /** With `subscribe`: the `read` keys of the acquire request. */
   read: Buffer[];
-  /** The fencing token, if the client holds the lock. `change` must be from the response with the token. Since 0.7.0. */
+  /** The fencing token, if the client holds the lock. `change` must be from the response with the token. */
   token?: bigint | undefined;
 }
 
@@ -283,23 +283,23 @@ export interface GrantReleaseRequest {
   to: string;
   /**
    * On a session stream: the member may keep a request that has the lock or will get it next, and then responds with
-   * `released: false`. The client must not use the lock before that response. Members before 0.6.0 always release.
+   * `released: false`. The client must not use the lock before that response.
    */
   ifSurplus?:
     | boolean
     | undefined;
   /**
-   * On a session stream: whether the call has timed out in a long queue. If it is present and false with `if_surplus`, the
-   * member keeps the request unless other calls for the lock have timed out. Since 0.7.0.
+   * On a session stream: whether the call has timed out in a long queue. If it is not true with `if_surplus`, the
+   * member keeps the request unless other calls for the lock have timed out.
    */
   timedOut?:
     | boolean
     | undefined;
-  /** The holder's lease has expired in its client, so events report the lock as lost. Members before 0.7.0 ignore it. */
+  /** The holder's lease has expired in its client, so events report the lock as lost. */
   lost?:
     | boolean
     | undefined;
-  /** The waiter leaves for another reason than a timeout, so the lock does not count as blocked. Since 0.10.0. */
+  /** The waiter leaves for another reason than a timeout, so the lock does not count as blocked. */
   canceled?: boolean | undefined;
 }
 
@@ -379,16 +379,13 @@ export interface GrantDescribeRequest {
   rangeEnd: Buffer;
   /** The maximum number of locks to return. 0 and values above 1,000 mean 1,000. */
   limit: number;
-  /** The sort order. Members of older releases ignore it and sort by name. */
+  /** The sort order. */
   order: GrantOrder;
   /** The page cursor for orders other than by name: `next` from the previous response, or empty for the first page. */
   after: Buffer;
   /** Read from this member's local state, which may be stale, instead of doing a linearizable read. */
   serializable: boolean;
-  /**
-   * Leave out the locks that the user may not read, instead of denying the request. Members of older releases ignore it,
-   * or apply it only to orders other than by name.
-   */
+  /** Leave out the locks that the user may not read, instead of denying the request. */
   skipDenied: boolean;
 }
 
@@ -469,7 +466,7 @@ export interface GrantEntry {
   isBar: boolean;
   /** The number of consecutive fencing tokens that the holder has reserved, starting at `token`. */
   tokens: number;
-  /** For an expiring lock: the holder's remaining time as this member estimates it, or the waiter's duration. Since 0.10.0. */
+  /** For an expiring lock: the holder's remaining time as this member estimates it, or the waiter's duration. */
   remainingMs?: number | undefined;
 }
 

@@ -132,7 +132,7 @@ export interface LookResponse {
    * index.
    */
   lastTerm: bigint;
-  /** How full the quota, the disk and the memory are. Empty from releases up to 0.2.0, which also lack the fields below. */
+  /** How full the quota, the disk and the memory are. */
   space: SpaceUse[];
   /** The age of the oldest revision that can be read, which is the effective retention. It is a lower bound. */
   historyMs: bigint;
@@ -142,18 +142,15 @@ export interface LookResponse {
   pressureCompactions: bigint;
   /** The used fraction of the limit on client sessions. Closed sessions count until the cluster has freed them. */
   sessionsUsedRatio: number;
-  /** The limited resources that are in use. Empty from releases up to 0.3.0, as is `clients`. */
+  /** The limited resources that are in use. */
   resources: ResourceUse[];
   /** Up to 20 of the busiest clients of the last minute, busiest first. With authentication, only root sees them. */
   clients: ClientLoad[];
-  /** The checks of `/readyz` that fail. Empty if the member is ready, and from releases up to 0.4.0. */
+  /** The checks of `/readyz` that fail. Empty if the member is ready. */
   failedChecks: FailedCheck[];
-  /** How long the oldest disk operation in progress has been pending. 0 if there is none, and from releases up to 0.4.0. */
+  /** How long the oldest disk operation in progress has been pending. 0 if there is none. */
   diskWaitMs: bigint;
-  /**
-   * How long client connections waited for their TLS handshake to start, in the last minute. Absent from releases up to
-   * 0.5.0, as is `login_waits`.
-   */
+  /** How long client connections waited for their TLS handshake to start, in the last minute. */
   handshakeWaits:
     | Timings
     | undefined;
@@ -161,13 +158,13 @@ export interface LookResponse {
   loginWaits:
     | Timings
     | undefined;
-  /** Risks in a setup that works. Unlike `warnings`, they do not fail `doctor --strict`. Empty from releases up to 0.6.0. */
+  /** Risks in a setup that works. Unlike `warnings`, they do not fail `doctor --strict`. */
   advisories: Advisory[];
-  /** The Kubernetes node that runs the member. Absent without the variable POD_NODE_NAME, and from releases up to 0.6.0. */
+  /** The Kubernetes node that runs the member. Absent without the variable POD_NODE_NAME. */
   nodeName?:
     | string
     | undefined;
-  /** The file without which the member could not start again. Absent if it could, and from releases up to 0.8.0. */
+  /** The file without which the member could not start again. Absent if it could. */
   restartProblem?: string | undefined;
 }
 
@@ -391,10 +388,7 @@ export interface ClusterEvent {
   text: string;
   /** The names of the affected locks or users, for display. With authentication, only root sees them. */
   names: string;
-  /**
-   * The full name of the lost lock. With authentication, it needs read permission for the lock. Releases up to 0.2.0
-   * lack this field and those below.
-   */
+  /** The full name of the lost lock. With authentication, it needs read permission for the lock. */
   lock: Buffer;
   /** The metadata of the holder that lost the lock, by default its client's name. It is visible together with `lock`. */
   client: string;
@@ -404,7 +398,7 @@ export interface ClusterEvent {
   logIndex: bigint;
   /**
    * For `grant-stalled` and `items-failing`, the kind of object that `lock` names: `lock`, `queue`, `partition-set` or
-   * `work-set`. Since 0.10.0.
+   * `work-set`.
    */
   subject?:
     | string
@@ -417,13 +411,13 @@ export interface ClusterEvent {
 export interface StuckRequest {
   /** The full name of the only feed to check, such as `shop/feed/search`. Empty checks all work. */
   feed: Buffer;
-  /** Checks only the elections. Releases up to 0.8.0 ignore this field. */
+  /** Checks only the elections. */
   electionsOnly?:
     | boolean
     | undefined;
   /**
    * The full name of a work set, such as `shop/work-sets/connectors`. The response then has only the problems of that set
-   * that its keys do not show. Releases up to 0.9.0 ignore this field.
+   * that its keys do not show.
    */
   workSet?: Buffer | undefined;
 }
@@ -485,14 +479,14 @@ export interface StuckWork {
     | undefined;
   /**
    * The failing, stalled or unowned partitions or items. A response has at most 1,000 of them, and prefers those with rare
-   * errors. Since 0.10.0.
+   * errors.
    */
   items: StuckItem[];
   /** For `items-unowned` and `items-failing`, the prefix of the items in `namespace`, if the member knows it. */
   itemPrefix?:
     | Buffer
     | undefined;
-  /** For `lock-blocked`, the owner ID of a holder whose lock expires. Since 0.10.0. */
+  /** For `lock-blocked`, the owner ID of a holder whose lock expires. */
   owner?:
     | string
     | undefined;
@@ -4048,7 +4042,7 @@ export const DiagnosisDefinition = {
     },
     /**
      * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
-     * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+     * them to its peers. It writes nothing to the log.
      */
     report: {
       name: "Report",
@@ -4142,7 +4136,7 @@ export const DiagnosisService = {
   },
   /**
    * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
-   * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+   * them to its peers. It writes nothing to the log.
    */
   report: {
     path: "/quorate.v1.Diagnosis/Report" as const,
@@ -4206,7 +4200,7 @@ export interface DiagnosisServer extends UntypedServiceImplementation {
   stuck: handleUnaryCall<StuckRequest, StuckResponse>;
   /**
    * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
-   * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+   * them to its peers. It writes nothing to the log.
    */
   report: handleUnaryCall<ReportRequest, ReportResponse>;
   /** Returns how long ago the store reached each revision. */
@@ -4290,7 +4284,7 @@ export interface DiagnosisClient extends Client {
   ): ClientUnaryCall;
   /**
    * Records how a client's callbacks ended, for Stuck and Events. The member keeps the outcomes in memory and forwards
-   * them to its peers. It writes nothing to the log. Releases up to 0.8.0 lack this method.
+   * them to its peers. It writes nothing to the log.
    */
   report(
     request: ReportRequest,

@@ -13,7 +13,7 @@ export const protobufFileName = "quorate/v1/heartbeat.proto";
  *
  * A client requests them with the header `quorate-heartbeats: true` on a streaming call. The member then sends
  * HeartbeatFrame messages between the method's own responses: when the stream opens, when its state changes, and
- * once per interval. etcd and members before 0.4.0 ignore the header.
+ * once per interval. etcd ignores the header.
  */
 
 /** Whether a member has a leader and applies entries. */
@@ -26,7 +26,7 @@ export const ServingState = {
   LEADERLESS: 2,
   /** LAGGING - The member does not apply the committed entries in time. */
   LAGGING: 3,
-  /** STOPPING - The member still serves the stream, but is about to stop. The client should move it now. Since 0.6.0. */
+  /** STOPPING - The member still serves the stream, but is about to stop. The client should move it now. */
   STOPPING: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -61,7 +61,7 @@ export interface Heartbeat {
   intervalMs: number;
   /**
    * The total size of the request messages that have arrived on this stream, including the received part of an
-   * incomplete one. It distinguishes a slow request from one that a proxy holds back. Members before 0.5.0 omit it.
+   * incomplete one. It distinguishes a slow request from one that a proxy holds back.
    */
   receivedBytes?: bigint | undefined;
 }

@@ -162,7 +162,7 @@ export interface RecipesResponse {
   objects: RecipeObject[];
   /** False if the member's index has omitted objects. It holds 5,000 per recipe, with prefixes of up to 512 bytes. */
   isComplete: boolean;
-  /** True if the member indexes `work-sets/`. Releases up to 0.9.0 return no objects for that directory. */
+  /** True if the member indexes `work-sets/`. */
   hasWorkSets?: boolean | undefined;
 }
 
@@ -1182,7 +1182,7 @@ export const RecipesResponse: MessageFns<RecipesResponse> = {
   },
 };
 
-/** Served since release 0.3.0. Every response covers only keys that the caller may read. */
+/** Every response covers only keys that the caller may read. */
 export type KeyspaceDefinition = typeof KeyspaceDefinition;
 export const KeyspaceDefinition = {
   name: "Keyspace",
@@ -1227,7 +1227,7 @@ export const KeyspaceDefinition = {
   },
 } as const;
 
-/** Served since release 0.3.0. Every response covers only keys that the caller may read. */
+/** Every response covers only keys that the caller may read. */
 export type KeyspaceService = typeof KeyspaceService;
 export const KeyspaceService = {
   /** Returns the keys and subdirectories of a directory, with `/` as the separator. */

@@ -51,11 +51,11 @@ export interface WorkOutcome {
   error: string;
   /** The name of the client. A member keeps the first 200 characters. */
   client: string;
-  /** How long the next run of a partition or item is delayed on purpose, by a backoff or `rebalanceDelay`. Since 0.10.0. */
+  /** How long the next run of a partition or item is delayed on purpose, by a backoff or `rebalanceDelay`. */
   delayMs?:
     | number
     | undefined;
-  /** The ID of a work set's item, as in the set's keys. From 1 to 128 bytes. Since 0.10.0. */
+  /** The ID of a work set's item, as in the set's keys. From 1 to 128 bytes. */
   item?: string | undefined;
 }
 

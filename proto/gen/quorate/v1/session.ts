@@ -319,7 +319,7 @@ export interface Replies {
   replies: Reply[];
   /**
    * The quorum clock when the member wrote the frame, in milliseconds since the Unix epoch, or 0 if it is unknown. It
-   * follows a majority of the members' wall clocks without going back. Older members send their own wall clock, or 0.
+   * follows a majority of the members' wall clocks without going back.
    */
   wallTimeMs: bigint;
   /** How far `wall_time_ms` is ahead of a majority of the wall clocks, after these were set back. */
@@ -394,10 +394,7 @@ export interface Failure {
   outcome: Outcome;
   /** True if a retry of the same request may succeed. */
   retryable: boolean;
-  /**
-   * The member's store revision when it sent the error. The state that caused the error is no newer. Older members send
-   * 0.
-   */
+  /** The member's store revision when it sent the error. The state that caused the error is no newer. */
   revision: bigint;
 }
 

@@ -67,8 +67,8 @@ export class SyncMark {
 }
 
 /**
- * Reads the sync mark, the file that holds the last fsynced sequence number. Returns undefined if there is none: an
- * older release wrote the data, or a crash came before the file's first write. A corrupt file counts as missing,
+ * Reads the sync mark, the file that holds the last fsynced sequence number. Returns undefined if there is none: the
+ * data was stored without one, or a crash came before the file's first write. A corrupt file counts as missing,
  * because it holds no data that is not also in the WAL.
  */
 export async function readSyncMark(folder: string): Promise<Synced | undefined> {
@@ -78,7 +78,7 @@ export async function readSyncMark(folder: string): Promise<Synced | undefined> 
   return text === formatSyncMark(synced) ? synced : undefined;
 }
 
-/** Formats the file that holds the last fsynced sequence number. With `isLast`, older releases treat it as missing. */
+/** Formats the file that holds the last fsynced sequence number. */
 function formatSyncMark({ operation, isLast }: Synced): string {
   const digits = String(operation).padStart(16, '0');
   const checked = isLast ? digits + LAST : digits;

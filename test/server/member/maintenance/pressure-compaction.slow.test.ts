@@ -12,12 +12,16 @@ const VALUE = 'x'.repeat(200);
 
 let cluster: NodeCluster;
 let leader: RunningMember;
+/** How often an alarm was raised or cleared since `start`. */
+let alarmChanges = 0;
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
 async function start(members: number): Promise<void> {
   cluster = new NodeCluster(members);
   await cluster.startAll();
   leader = await cluster.untilLeader();
+  alarmChanges = 0;
+  leader.node.stateListeners.onApplied(['changeAlarm'], () => (alarmChanges += 1));
   await cluster.quiet();
 }
 
@@ -72,8 +76,7 @@ describe('automatic compaction when space runs low', () => {
     expect(Math.min(...used.slice(300))).toBeGreaterThan(0.74);
     expect(spaces.map((space) => countOf(space) > 0)).toEqual(cluster.running.map((member) => member === leader));
     expect(Math.max(...spaces.map(countOf))).toBeLessThan(16);
-    // No alarm was raised, which would have needed level 4.
-    expect(leader.node.machine.level).toBe(0);
+    expect(alarmChanges).toBe(0);
   });
 
   it('is proposed by a follower if only that follower is short of heap memory', async () => {
@@ -91,7 +94,7 @@ describe('automatic compaction when space runs low', () => {
       share: expect.closeTo(0.92, 1),
       revision: leader.node.machine.compactedRevision,
     });
-    expect(leader.node.machine.level).toBe(0);
+    expect(alarmChanges).toBe(0);
   });
 
   it('does not discard more history than needed while the storage engine is slow to release disk space', async () => {
@@ -114,7 +117,7 @@ describe('automatic compaction when space runs low', () => {
     await churn(1_500, () => kept.push(node.machine.bytes));
     expect(space.compaction?.counts.disk).toBeGreaterThan(2);
     expect(Math.min(...kept.slice(700))).toBeGreaterThan(140_000);
-    expect(node.machine.level).toBe(0);
+    expect(alarmChanges).toBe(0);
   });
 
   it('keeps the history and raises an alarm if the disk is out of inodes', async () => {
@@ -133,7 +136,7 @@ describe('automatic compaction when space runs low', () => {
     await churn(400, () => (usedAtCursor = leader.node.machine.compactedRevision <= 60 ? usedOf(space) : usedAtCursor));
     expect(usedAtCursor).toBeGreaterThan(0.95);
     expect(leader.node.machine.compactedRevision).toBeGreaterThan(60);
-    expect(leader.node.machine.level).toBe(0);
+    expect(alarmChanges).toBe(0);
   });
 
   it('discards unread revisions of a stalled change feed, but not those of a feed that is further ahead', async () => {
@@ -151,7 +154,7 @@ describe('automatic compaction when space runs low', () => {
     for (const member of cluster.running) watchSpace(member);
     for (let n = 0; n < 50; n += 1) await cluster.run(leader.kv.put(put('large', 'x'.repeat(QUOTA / 4))));
     await cluster.clock.advance(10_000);
-    expect([leader.node.machine.level, leader.node.machine.bytes < 0.9 * QUOTA]).toEqual([0, true]);
+    expect([alarmChanges, leader.node.machine.bytes < 0.9 * QUOTA]).toEqual([0, true]);
   });
 
   it('does not run while live keys fill the quota, so puts fail until keys are deleted', async () => {

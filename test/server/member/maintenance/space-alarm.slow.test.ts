@@ -7,7 +7,6 @@ import type { Logger } from '../../../../server/lib/logger.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.js';
-import { FEATURES } from '../../../../server/node/options.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, get, getAll, put } from '../../node/requests.js';
 import { ANY_PORTS } from '../../../harness/ports.js';
@@ -156,23 +155,6 @@ it('the NOSPACE alarm of a full member clears a minute after that member crashes
   await cluster.quiet();
   await cluster.clock.advance(SECOND);
   expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
-});
-
-it('the NOSPACE alarm is not raised while a connected member runs an older release that does not support alarms', async () => {
-  cluster = new NodeCluster(3);
-  const older = { known: 3, levelOf: FEATURES.levelOf };
-  cluster.releaseOf = (id) => (id === 3n ? older : FEATURES);
-  await cluster.startAll();
-  const first = cluster.member(1n);
-  await cluster.untilLeader();
-  watchSpace(first);
-  for (let time = 0; time < 60; time += 1) await codeOf(first.kv.put(put(`key ${time}`, 'x'.repeat(200))));
-  await cluster.clock.advance(5 * SECOND);
-  expect(first.node.machine.bytes).toBeGreaterThan(QUOTA);
-  expect(await codeOf(first.kv.put(put('k', 'v')))).toBe('ok');
-  cluster.crash(3n);
-  await cluster.clock.advance(5 * SECOND);
-  expect(await codeOf(first.kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
 it('a follower receives the NOSPACE alarm through a snapshot', async () => {

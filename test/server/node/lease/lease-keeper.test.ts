@@ -407,7 +407,7 @@ describe('a lease with the option to expire on client disconnect', () => {
 
   it.each([
     ['a newer renewal', binding(3n, '')],
-    ['a renewal through an older member', undefined],
+    ['a renewal without a binding', undefined],
   ])('stays alive if %s follows the disconnect, even if the disconnect is reported twice', async (_, newer) => {
     const fixture = bound();
     fixture.request(1n, false, binding(2n));

@@ -1,14 +1,12 @@
 /** Tests how long the leader keeps leases with an outage grace. Their TTL is 10 s. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { FEATURES } from '../../../../server/node/options.js';
 import { MEMBER } from '../../../../server/state/model/caller.js';
 import { NodeCluster } from '../node-cluster.js';
 
 /** Starts three members, of which member 1 leads. Clients use member 2. */
-async function start(levelOfThird = FEATURES.known) {
+async function start() {
   const cluster = new NodeCluster(3, { heartbeatMs: 250, electionMs: 1_000, checkInvariants: false });
   onTestFinished(() => expect(cluster.fatals).toEqual([]));
-  cluster.releaseOf = (id) => (id === 3n ? { ...FEATURES, known: levelOfThird } : FEATURES);
   await cluster.startAll();
   cluster.member(1n).node.campaign();
   await cluster.untilLeader();
@@ -40,7 +38,7 @@ async function start(levelOfThird = FEATURES.known) {
 }
 
 describe('the grant of a lease with an outage grace', () => {
-  it('raises the feature level, and causes client reports only while the lease exists', async () => {
+  it('causes client reports only while the lease exists', async () => {
     const { cluster, member, grant, connect, advance } = await start();
     const isReporting = async (): Promise<boolean> => {
       const kinds = new Set<string>();
@@ -54,16 +52,15 @@ describe('the grant of a lease with an outage grace', () => {
     };
     connect();
     expect(await grant(2n, 0)).not.toHaveProperty('outageGraceMs');
-    expect([await isReporting(), member().node.machine.level]).toEqual([false, 0]);
+    expect(await isReporting()).toBe(false);
     expect(await grant()).toMatchObject({ outageGraceMs: 120_000 });
-    expect([await isReporting(), member().node.machine.level]).toEqual([true, 8]);
+    expect(await isReporting()).toBe(true);
     await cluster.run(member().leases.revoke(1n));
     expect(await isReporting()).toBe(false);
   });
 
-  it('is rejected beside an older member, and above the maximum', async () => {
-    const { grant } = await start(7);
-    await expect(grant()).rejects.toMatchObject({ code: 'UNIMPLEMENTED' });
+  it('is rejected above the maximum', async () => {
+    const { grant } = await start();
     await expect(grant(1n, 86_400_001)).rejects.toThrow('86400001, at most 86400000');
   });
 });

@@ -1,13 +1,14 @@
 /** Tests clusters of mixed releases. In these tests, compaction is a command that only the newer release supports. */
 import { describe, expect, it } from 'vitest';
+import { FLOOR_LEVEL, PREVIOUS_RELEASE } from '../../../../server/lib/feature-level.js';
 import type { Features } from '../../../../server/node/options.js';
 import { NodeCluster, type RunningMember } from '../node-cluster.js';
-import { compact, put, txn } from '../requests.js';
+import { compact, put } from '../requests.js';
 
-const release = (known: number): Features => ({ known, levelOf: ({ kind }) => (kind === 'compact' ? 1 : 0) });
-const OLD = release(0);
-const NEW = release(1);
-const NEXT = release(2);
+const release = (known: number): Features => ({ known, levelOf: ({ kind }) => (kind === 'compact' ? 10 : 0) });
+const OLD = release(9);
+const NEW = release(10);
+const NEXT = release(11);
 
 interface Mixed {
   readonly cluster: NodeCluster;
@@ -56,27 +57,27 @@ describe('a command that only a newer release supports', () => {
       const { cluster } = await mixed([]);
       await lead(cluster, 1n);
       await cluster.run(cluster.member(1n).kv.put(put('k', 'v')));
-      expect(levels(cluster)).toEqual([0, 0, 0]);
+      expect(levels(cluster)).toEqual([9, 9, 9]);
       expect(await use(cluster, which === 'the leader' ? 1n : 2n)).toBe('done');
       await cluster.quiet();
-      expect(levels(cluster)).toEqual([1, 1, 1]);
+      expect(levels(cluster)).toEqual([10, 10, 10]);
       for (const id of cluster.ids) cluster.crash(id);
       await cluster.startAll();
       await cluster.quiet();
-      expect(levels(cluster)).toEqual([1, 1, 1]);
+      expect(levels(cluster)).toEqual([10, 10, 10]);
       expect(cluster.fatals).toEqual([]);
     },
   );
 
-  it('is rejected until every member has been seen with the newer release', async () => {
+  it('is rejected until every member runs the newer release', async () => {
     const both = await mixed([3n]);
     const { cluster } = both;
     await lead(cluster, 1n);
     expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 runs an older release/);
     expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*member 3 runs an older release/);
     await cluster.stop(3n);
-    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 is not connected, and last ran an older release/);
-    expect(levels(cluster)).toEqual([0, 0]);
+    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
+    expect(levels(cluster)).toEqual([9, 9]);
     both.releases.delete(3n);
     await cluster.start(3n);
     await cluster.quiet();
@@ -101,76 +102,46 @@ describe('a command that only a newer release supports', () => {
   });
 });
 
-describe('the first use of a feature while a member is down', () => {
-  async function withoutThird(): Promise<Mixed> {
-    const both = await mixed([]);
-    await lead(both.cluster, 1n);
-    both.cluster.crash(3n);
-    return both;
-  }
-
-  async function restartAll({ cluster }: Mixed): Promise<void> {
-    for (const id of [1n, 2n]) cluster.crash(id);
+describe('the floor', () => {
+  it('is reached without a request, while a member has never started', async () => {
+    const cluster = new NodeCluster(3);
     for (const id of [1n, 2n]) await cluster.start(id);
     await cluster.untilLeader();
-  }
-
-  it.each([
-    ['under the same leader', async () => undefined],
-    ['after a leadership transfer', ({ cluster }: Mixed) => lead(cluster, 2n)],
-    ['after a restart of the other members', restartAll],
-  ])('succeeds %s if that member was last seen with the release', async (_, meanwhile) => {
-    const both = await withoutThird();
-    const { cluster } = both;
-    await meanwhile(both);
-    expect(await use(cluster, 2n)).toBe('done');
-    await cluster.start(3n);
     await cluster.quiet();
-    expect([levels(cluster), cluster.fatals]).toEqual([[1, 1, 1], []]);
+    expect(levels(cluster)).toEqual([FLOOR_LEVEL, FLOOR_LEVEL]);
   });
 
-  it('is rejected without a request to upgrade if the leader has never seen that member', async () => {
-    const both = await withoutThird();
-    both.cluster.peerLevels.clear();
-    await restartAll(both);
-    for (const id of [1n, 2n]) {
-      expect(await use(both.cluster, id)).toMatch(
-        /UNIMPLEMENTED.*member 3 is not connected, and the leader does not know its release: start or remove that member$/,
-      );
-    }
-  });
-
-  it('is rejected if that member was last seen after its downgrade', async () => {
-    const { cluster, releases } = await withoutThird();
-    releases.set(3n, OLD);
-    await cluster.start(3n);
-    await cluster.quiet();
-    cluster.crash(3n);
+  it('is logged once, and not again by the next leader', async () => {
+    const { cluster } = await mixed([]);
+    await lead(cluster, 1n);
+    const { lastIndex } = cluster.member(1n).node.status();
     await lead(cluster, 2n);
-    expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*last ran an older release/);
+    expect(cluster.member(2n).node.status().lastIndex).toBe(lastIndex + 1);
   });
 
-  it('stops only that member if it returns with an older release', async () => {
-    const { cluster, releases } = await withoutThird();
-    expect(await use(cluster, 1n)).toBe('done');
-    releases.set(3n, OLD);
+  it('allows a downgrade to the previous release', () => {
+    expect(FLOOR_LEVEL).toBeLessThanOrEqual(PREVIOUS_RELEASE.level);
+  });
+});
+
+describe('a command above the floor while a member is down', () => {
+  it.each([1n, 2n])('is rejected on member %s until that member is back', async (id) => {
+    const { cluster } = await mixed([]);
+    await lead(cluster, 1n);
+    cluster.crash(3n);
+    expect(await use(cluster, id)).toMatch(/UNIMPLEMENTED.*member 3 is not connected: start or remove that member$/);
+    expect(levels(cluster)).toEqual([9, 9]);
     await cluster.start(3n);
-    await cluster.until(() => cluster.fatals.length > 0);
-    expect(cluster.fatals).toMatchObject([{ id: 3n, cause: 'newerRelease' }]);
-    expect(await use(cluster, 2n)).toBe('done');
+    expect(await use(cluster, id)).toBe('done');
   });
 
-  it('waits while a majority is down, because that majority may return with an older release', async () => {
-    const { cluster, releases } = await withoutThird();
-    const { kv } = cluster.member(1n);
-    const { header } = await cluster.run(kv.put(put('k', 'v')));
-    cluster.crash(2n);
-    const outcome = kv.compact(compact(header.revision), false).catch(String);
-    await cluster.clock.advance(10);
-    releases.set(2n, OLD);
-    await cluster.start(2n);
-    expect(await cluster.run(outcome)).toMatch(/UNIMPLEMENTED.*member 2 runs an older release/);
-    expect([levels(cluster), cluster.fatals]).toEqual([[0, 0], []]);
+  it('succeeds if the cluster has reached its level, also under a new leader', async () => {
+    const { cluster } = await mixed([]);
+    await lead(cluster, 1n);
+    expect(await use(cluster, 1n)).toBe('done');
+    cluster.crash(1n);
+    await cluster.untilLeader();
+    expect([await use(cluster, 2n), await use(cluster, 3n)]).toEqual(['done', 'done']);
   });
 });
 
@@ -191,13 +162,13 @@ describe('a downgraded member', () => {
     await both.cluster.clock.advance(1000);
     await expect(change(both, 2n, OLD)).rejects.toMatchObject({
       code: 'FORMAT_UNKNOWN',
-      message: expect.stringContaining('the data directory has feature level 1, this release reads up to level 0'),
+      message: expect.stringContaining('the data directory has feature level 10, this release reads up to level 9'),
     });
   });
 
   it.each([
-    ['the log', 'the cluster uses feature level 1, this release knows 0'],
-    ['a snapshot', "the cluster's state has feature level 1, this release supports up to 0"],
+    ['the log', 'the cluster uses feature level 10, this release knows 9'],
+    ['a snapshot', "the cluster's state has feature level 10, this release supports up to 9"],
   ])(
     'stops when %s shows that the cluster uses a newer feature, and runs again after an upgrade',
     async (way, reason) => {
@@ -224,75 +195,7 @@ describe('a downgraded member', () => {
       releases.set(3n, NEXT);
       await cluster.start(3n);
       await cluster.quiet();
-      expect(levels(cluster)).toEqual([1, 1, 1]);
+      expect(levels(cluster)).toEqual([10, 10, 10]);
     },
   );
-});
-
-describe('the first use of a feature in a new cluster whose third member is late', () => {
-  it.each([
-    [1n, NEW, /^done$/],
-    [2n, NEW, /^done$/],
-    [1n, OLD, /member 3 runs an older release/],
-  ])('waits on member %s until the release of the late member is known', async (id, third, expected) => {
-    const cluster = new NodeCluster(3);
-    cluster.releaseOf = (member) => (member === 3n ? third : NEW);
-    for (const early of [1n, 2n]) await cluster.start(early);
-    await cluster.untilLeader();
-    const { kv } = cluster.member(id);
-    const { header } = await cluster.run(kv.put(put('k', 'v')));
-    const result = kv.compact(compact(header.revision), false).then(() => 'done', String);
-    await cluster.clock.advance(3_000);
-    expect(levels(cluster)).toEqual([0, 0]);
-    await cluster.start(3n);
-    expect(await cluster.run(result)).toMatch(expected);
-  });
-});
-
-describe('a request with a short timeout that waits for a late member', () => {
-  it.each([
-    ['leader', 2_000],
-    ['follower', 2_000],
-    ['leader', 300],
-    ['follower', 300],
-  ])('is refused by the %s with the name of that member before %i ms have passed', async (role, timeoutMs) => {
-    const cluster = new NodeCluster(3);
-    cluster.releaseOf = () => NEW;
-    for (const early of [1n, 2n]) await cluster.start(early);
-    await cluster.untilLeader();
-    const leader = cluster.leader()?.node.id;
-    const follower = leader === 1n ? 2n : 1n;
-    const { kv } = cluster.member(role === 'leader' ? (leader ?? 0n) : follower);
-    const { header } = await cluster.run(kv.put(put('k', 'v')));
-    const deadline = cluster.clock.now() + timeoutMs;
-    const result = kv.compact(compact(header.revision), false, { deadline }).catch(String);
-    expect(await cluster.run(result)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
-    expect(cluster.clock.now()).toBeLessThan(deadline);
-    expect(cluster.clock.now()).toBeGreaterThanOrEqual(deadline - 500);
-    expect(levels(cluster)).toEqual([0, 0]);
-  });
-});
-
-describe('an addition while a member is late', () => {
-  it.each([1n, 2n])('is refused by member %s without the wait, so that the SDK falls back in time', async (id) => {
-    const cluster = new NodeCluster(3);
-    cluster.releaseOf = () => ({ known: 1, levelOf: ({ kind }) => (kind === 'txn' ? 1 : 0) });
-    for (const early of [1n, 2n]) await cluster.start(early);
-    await cluster.untilLeader();
-    const { kv } = cluster.member(id);
-    await cluster.run(kv.put(put('k', 'v')));
-    const add = {
-      kind: 'add',
-      key: 'n',
-      delta: 1,
-      min: undefined,
-      max: undefined,
-      lease: 0n,
-      reportBounds: true,
-    } as const;
-    const sentAt = cluster.clock.now();
-    const result = kv.txn(txn({ success: [add] })).catch(String);
-    expect(await cluster.run(result)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
-    expect(cluster.clock.now() - sentAt).toBeLessThan(300);
-  });
 });

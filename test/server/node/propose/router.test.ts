@@ -66,7 +66,7 @@ function build(boot = 4) {
     send: (to: bigint, message: PeerMessage) => void sent.push({ to, message }),
     levelOf: () => levels.ofLeader,
   };
-  const level = { reach: () => levels.answer, lateRefusal: () => undefined };
+  const level = { reach: () => levels.answer };
   const router = new ProposalRouter({
     raft,
     proposals,

@@ -251,7 +251,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       },
     );
 
-    it('a peer of an older release, which sends no data directory ID, is dialed only through DNS', async () => {
+    it('a peer that sends no data directory ID is dialed only through DNS', async () => {
       const port = await freePort();
       const hints = memoryHints();
       const one = await start(1n, {

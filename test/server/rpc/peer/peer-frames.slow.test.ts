@@ -62,7 +62,7 @@ describe('peer encoding of forwarded proposals', () => {
   });
   const refused = fc.record({
     attempt: safe,
-    reason: fc.constantFrom<ForwardRefusal[]>('retry', 'tooManyRequests', 'oldMembers'),
+    reason: fc.constantFrom<ForwardRefusal[]>('retry', 'tooManyRequests'),
   });
   const result: fc.Arbitrary<PeerMessage> = fc.record({
     kind: fc.constant('forwardResult' as const),
@@ -72,7 +72,7 @@ describe('peer encoding of forwarded proposals', () => {
     refused: fc.array(refused),
   });
 
-  it('round-trips, and uses a separate frame type for proposals that older releases cannot apply', () => {
+  it('round-trips, and uses a separate frame type for proposals that need a feature level', () => {
     fc.assert(
       fc.property(fc.oneof(forward, result), (sent) => {
         const [frame = Buffer.alloc(0)] = encodeFrames([sent]);

@@ -68,8 +68,6 @@ interface Disk {
 
 interface SimMember {
   readonly id: NodeId;
-  /** The older release has no creation time in its disk IDs, and reports only its own disk. */
-  readonly isOldRelease: boolean;
   readonly disks: Disk[];
   /** Undefined while the member is down. */
   incarnation: Incarnation | undefined;
@@ -114,10 +112,8 @@ class BootstrapRun {
     this.#random = streamOf(seed, 'founding');
     this.#arePods = chance(streamOf(seed, 'pods'), 0.5);
     const size = 2 + this.#random.below(4);
-    const oldReleases = pick(this.#random, [0, 0.3, 1]);
     this.#members = Array.from({ length: size }, (_, place) => ({
       id: BigInt(place + 1),
-      isOldRelease: chance(this.#random, oldReleases),
       disks: [],
       incarnation: undefined,
     }));
@@ -186,8 +182,7 @@ class BootstrapRun {
     const { id, disks } = member;
     if (disks.length === 0 || disks.at(-1)?.lostAt !== undefined) {
       const plain = `d${id}.${disks.length + 1}`;
-      const current = SEED_MARK + (this.#arePods ? datedDisk(plain, FIRST_STEP_MS + this.#step) : plain);
-      const name = member.isOldRelease ? plain : current;
+      const name = SEED_MARK + (this.#arePods ? datedDisk(plain, FIRST_STEP_MS + this.#step) : plain);
       disks.push({ name, decided: undefined, votesFrom: undefined, lostAt: undefined });
     }
     const { name: disk } = diskOf(member);
@@ -275,11 +270,11 @@ function diskOf({ disks }: SimMember): Disk {
 /** Returns the member's current response to a bootstrap query. It does not respond while it opens its store. */
 function describe(member: SimMember, all: readonly SimMember[]): Description | string {
   if (member.incarnation === undefined) return 'no answer';
-  const { name, decided, votesFrom } = diskOf(member);
+  const { decided, votesFrom } = diskOf(member);
   const members = all.map(({ id }) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] }));
   if (votesFrom !== undefined)
     return { clusterId: clusterIdOf(diskOf(member)), members, bootstrapDisks: decided ?? new Map() };
   if (decided !== undefined || member.incarnation.isLost) return 'no answer';
-  const bootstrapDisks = member.isOldRelease ? new Map([[member.id, name]]) : member.incarnation.rounds.bootstrapDisks;
+  const { bootstrapDisks } = member.incarnation.rounds;
   return { clusterId: CLUSTER_ID, members: [], bootstrapDisks };
 }

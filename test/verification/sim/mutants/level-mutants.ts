@@ -13,9 +13,9 @@ const PEER_LEVELS: Focus = {
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
-    name: 'reserve of lock names below level 7',
-    test: { file: 'test/server/member/owner-limits.slow.test.ts', title: 'the limit on lock names has a reserve' },
-    hazard: 'A member grants a lock that a member of an older release refuses.',
+    name: 'reserve below level 7',
+    test: { file: 'test/server/member/owner-limits.slow.test.ts', title: 'replays without the reserve' },
+    hazard: 'A stored log replays with another result than it had.',
     replacements: [{ file: 'lib/owners.ts', find: 'level >= OWNER_RESERVE_LEVEL', replace: 'level >= 0' }],
   },
   {
@@ -31,20 +31,21 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'feature level ignores disconnected members',
+    focus: PEER_LEVELS,
     hazard: 'The feature level rises while a member is down, although it may come back with the older release.',
-    replacements: [{ file: LEVEL, find: 'peerLevels.get(id);', replace: 'peerLevels.get(id) ?? level;' }],
+    replacements: [{ file: LEVEL, find: 'transport.levelOf(id);', replace: '(transport.levelOf(id) ?? level);' }],
   },
   {
-    name: 'feature level ignores the last release of a member',
-    focus: PEER_LEVELS,
-    hazard: 'The feature level rises while a member is down that was last seen with the older release.',
-    replacements: [{ file: LEVEL, find: 'if (lastLevel < level)', replace: 'if (lastLevel < 0)' }],
-  },
-  {
-    name: 'feature level rises without a connected majority',
-    focus: PEER_LEVELS,
-    hazard: 'A majority returns with the older release and stops, which stops the cluster.',
-    replacements: [{ file: LEVEL, find: '!isRepair && !isQuorum', replace: 'level < 0 && !isQuorum' }],
+    name: 'leader does not raise the feature level to the floor',
+    test: { file: 'test/server/node/propose/cluster-level.test.ts', title: 'is reached without a request' },
+    hazard: 'The cluster keeps closed sessions, and has no reserve of sessions and lock names.',
+    replacements: [
+      {
+        file: 'node/raft-node.ts',
+        find: 'this.#level.reach(FLOOR_LEVEL)',
+        replace: 'this.#level.reach(0 * FLOOR_LEVEL)',
+      },
+    ],
   },
   {
     name: 'forwarded command skips the level check',

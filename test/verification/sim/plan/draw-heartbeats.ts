@@ -1,4 +1,4 @@
-/** Decides which members send heartbeats on the streams of SDK clients. The others behave like older releases. */
+/** Decides which members send heartbeats on the streams of SDK clients. The others ignore the header, as etcd does. */
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import { isDrillSeed } from './draw-failover.js';
 

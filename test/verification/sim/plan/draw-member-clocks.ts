@@ -23,14 +23,14 @@ export function drawWrongClock(seed: number): { readonly id: bigint; readonly ah
   return { id: pick(random, [1n, 2n, 3n]), aheadMs: pick(random, [HOUR_MS, -HOUR_MS]) };
 }
 
-/** In other runs, members send their own wall clock, because clock messages would change the recorded seeds. */
-export function hasQuorumClock(seed: number): boolean {
+/** Whether the run's checks depend on the quorum clock. */
+function checksQuorumClock(seed: number): boolean {
   return isLimiterSeed(seed) || drawWrongClock(seed) !== undefined;
 }
 
 /** Keeps a run within the quorum clock's guarantee: current members, of which a majority has correct clocks. */
 export function withMemberClocks(plan: Plan): Plan {
-  if (!hasQuorumClock(plan.seed)) return plan;
+  if (!checksQuorumClock(plan.seed)) return plan;
   const { clockRate: _rate, releaseChange: _release, ...faults } = plan.faults;
   if (drawWrongClock(plan.seed) === undefined) return { ...plan, faults };
   const { membershipChange: _change, diskLoss: _loss, ...withFixedMembers } = faults;

@@ -81,7 +81,7 @@ export function drawPlan(seed: number): Plan {
     faultyMs,
     heartbeatMs,
     electionMs: heartbeatMs * pick(random, HEARTBEATS_PER_ELECTION),
-    // The older release does not support users, so runs with users never mix releases.
+    // Runs with users never mix releases.
     faults: drawDiskLoss(seed, { ...drawFaults(random), ...(users === 0 ? drawReleases(seed) : {}) }),
     snapshotCount: Math.floor(longTail(random, 5, pick(random, [20, 100, 1000]))),
     snapshotCatchUpEntries: Math.floor(longTail(random, 0, pick(random, [5, 20, 100]))),
@@ -108,7 +108,7 @@ function drawFaults(random: Random): Plan['faults'] {
 /** Decides whether the run mixes two releases. It uses its own random stream, so other seeds keep their runs. */
 function drawReleases(seed: number): Plan['faults'] {
   const random = streamOf(seed, 'releases');
-  // Writer-only runs replace members, which the older release does not support.
+  // Writer-only runs never mix releases.
   const isMixed = seed >= RELEASES_FROM_SEED && !hasOnlyWriters(seed) && random.below(4) === 0;
   return isMixed ? { releaseChange: between(random, 0.1, 1) } : {};
 }

@@ -73,8 +73,6 @@ export interface Host {
   crashAt: CrashMoment | undefined;
   /** The feature level of the installed release. A change takes effect at the next start. */
   level: number;
-  /** The feature levels that the member has recorded for its peers. They survive its restarts. */
-  readonly peerLevels: Map<NodeId, number>;
   /** The member is permanently gone and is never restarted. */
   isGone: boolean;
 }

@@ -115,7 +115,8 @@ export class QuietPhase {
       host.crashAt = undefined;
       if (this.#core.has(host.id)) {
         // Every member ends up on the newer release.
-        if (host.incarnation?.features.known === 0) world.end(host.incarnation, undefined, 'is upgraded');
+        if (host.incarnation !== undefined && world.releases.isOld(host.incarnation))
+          world.end(host.incarnation, undefined, 'is upgraded');
         world.start(host);
         continue;
       }

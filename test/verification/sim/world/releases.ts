@@ -1,14 +1,13 @@
 /**
  * Simulates a mixed-version cluster, with upgrades and downgrades while it runs. Compaction stands in for a command
- * that only the newer release supports: a member on the older release must never have to apply it. The same holds for
- * the release operation of transactions, for which the SDK has a fallback.
+ * that only the newer release supports: a member on the older release must never have to apply it.
  */
 import type { Random } from '../../../../server/lib/random.js';
-import { LEVEL_RAISED, type PeerLevels } from '../../../../server/node/propose/cluster-level.js';
+import { LEVEL_RAISED } from '../../../../server/node/propose/cluster-level.js';
 import { type Features, FEATURES } from '../../../../server/node/options.js';
 import type { RaftNode } from '../../../../server/node/raft-node.js';
 import type { NodeId } from '../../../../server/raft/types.js';
-import type { Command, TxnOp } from '../../../../server/state/model/command.js';
+import type { Command } from '../../../../server/state/model/command.js';
 import type { Report } from '../checks/check-report.js';
 import { chance, streamOf } from '../../../../testing/virtual/draws.js';
 import type { FaultCounts } from './fault-counts.js';
@@ -17,11 +16,11 @@ import type { Plan } from '../plan/plan-types.js';
 import type { ReferenceState } from '../checks/reference-state.js';
 import type { Trace } from './trace.js';
 
-/** In other seeds, members forget the level of a disconnected peer, so that recorded seeds still reproduce. */
+/** In these seeds, leaders request the newer level whenever they miss a voter. */
 export const PEER_LEVEL_SEEDS = { from: 850_000_000, to: 860_000_000 } as const;
 
-const OLD_LEVEL = 0;
-const NEW_LEVEL = 1;
+const OLD_LEVEL = FEATURES.known;
+const NEW_LEVEL = OLD_LEVEL + 1;
 const USE_INTERVAL_MS = 100;
 
 /** The parts of `World` that `Releases` uses. */
@@ -40,19 +39,17 @@ export interface ReleasesWorld {
 export class Releases {
   readonly #world: ReleasesWorld;
   readonly #strength: number | undefined;
-  readonly #remembers: boolean;
-  /** The level that the transport last reported, by `member peer`. */
-  readonly #announced = new Map<string, number>();
+  readonly #usesWhileMissing: boolean;
 
   constructor(world: ReleasesWorld) {
     this.#world = world;
-    this.#remembers = world.plan.seed >= PEER_LEVEL_SEEDS.from && world.plan.seed < PEER_LEVEL_SEEDS.to;
+    this.#usesWhileMissing = world.plan.seed >= PEER_LEVEL_SEEDS.from && world.plan.seed < PEER_LEVEL_SEEDS.to;
     this.#strength = world.plan.faults.releaseChange;
-    if (this.#strength === undefined) return;
+    const neededBy = this.#strength === undefined ? FEATURES.levelOf : levelOf;
     const { report } = world;
     const { reference } = world.checks;
     reference.follow(({ index, command, machine }) => {
-      if (levelOf(command) <= machine.level) return;
+      if (neededBy(command) <= machine.level) return;
       report('level-before-use', `entry ${index} is a ${command.kind} at level ${machine.level}`);
     });
   }
@@ -77,14 +74,15 @@ export class Releases {
     return { known: level, levelOf: (command) => (command.kind === 'raiseLevel' ? command.level : levelOf(command)) };
   }
 
-  peerLevelsOf({ host }: Incarnation): PeerLevels {
-    return this.#remembers ? host.peerLevels : { get: () => undefined, set: () => undefined };
+  /** Returns whether the run mixes releases, and this member runs the older one. */
+  isOld({ features }: Incarnation): boolean {
+    return this.#strength !== undefined && features.known === OLD_LEVEL;
   }
 
   /** Makes a leader request the newer level whenever it misses a voter. Clients compact too rarely for that. */
   useWhileMissing(incarnation: Incarnation, node: RaftNode): void {
     const { process, features } = incarnation;
-    if (!this.#remembers || this.#strength === undefined || features.known !== NEW_LEVEL) return;
+    if (!this.#usesWhileMissing || this.#strength === undefined || features.known !== NEW_LEVEL) return;
     process.setTimer(() => {
       if (!this.#world.isFaulty || !node.isServing || node.machine.level === NEW_LEVEL) return;
       this.useWhileMissing(incarnation, node);
@@ -103,38 +101,28 @@ export class Releases {
     return hosts.get(to)?.incarnation?.features.known === NEW_LEVEL && (from === to || !network.isCut(from, to));
   }
 
-  /** Returns the level that `peer` announces to the member `id`. */
-  announced(id: NodeId, peer: Incarnation): number {
-    if (this.#remembers) this.#announced.set(`${id} ${peer.host.id}`, peer.features.known);
-    return peer.features.known;
-  }
-
   /**
    * Returns whether `error` means that the member was downgraded too late. If so, upgrades it, as its operator would.
    */
-  isTooOld({ host, features }: Incarnation, error: unknown): boolean {
+  isTooOld(incarnation: Incarnation, error: unknown): boolean {
     const isRefusal = error instanceof Error && /feature level/.test(error.message);
-    if (features.known === NEW_LEVEL || !isRefusal) return false;
-    host.level = NEW_LEVEL;
+    if (!this.isOld(incarnation) || !isRefusal) return false;
+    incarnation.host.level = NEW_LEVEL;
     return true;
   }
 
   /**
-   * Inspects a member's log message. When a leader raises the feature level, checks that it reaches a majority
-   * with the newer release, and that every other member has last announced that release to the leader.
+   * Inspects a member's log message. When a leader raises the feature level, checks that it reaches every member,
+   * and that all of them run the newer release.
    */
   logged(id: NodeId, message: string): void {
     if (this.#strength === undefined || message !== LEVEL_RAISED) return;
     const { hosts, report } = this.#world;
     const conf = hosts.get(id)?.incarnation?.running?.node.core.conf;
-    const runsNewer = (member: NodeId): boolean => this.#reachesNewer(id, member);
     for (const member of [...(conf?.voters ?? []), ...(conf?.learners ?? [])]) {
-      const known = this.#announced.get(`${id} ${member}`);
-      if (!runsNewer(member) && known !== NEW_LEVEL)
-        report('level-known', `m${id} raises the feature level, but m${member} has announced ${known ?? 'none'}`);
+      if (!this.#reachesNewer(id, member))
+        report('level-known', `m${id} raises the feature level, but does not reach m${member} with the newer release`);
     }
-    if (conf !== undefined && 2 * conf.voters.filter(runsNewer).length <= conf.voters.length)
-      report('level-majority', `m${id} raises the feature level, but reaches no majority with the newer release`);
   }
 }
 
@@ -143,7 +131,6 @@ function drawLevel(random: Random): number {
   return random.below(4) === 0 ? OLD_LEVEL : NEW_LEVEL;
 }
 
-function levelOf(command: Command | TxnOp): number {
-  if (command.kind === 'txn') return Math.max(OLD_LEVEL, ...[...command.success, ...command.failure].map(levelOf));
-  return command.kind === 'compact' || command.kind === 'release' ? NEW_LEVEL : OLD_LEVEL;
+function levelOf(command: Command): number {
+  return command.kind === 'compact' ? NEW_LEVEL : FEATURES.levelOf(command);
 }

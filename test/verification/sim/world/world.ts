@@ -23,7 +23,7 @@ import { newOrigin } from '../../../../server/storage/state-hash.js';
 import { openMemberStore } from '../../../../server/storage/open-member-store.js';
 import { plainSecrets } from '../../../../testing/virtual/plain-secrets.js';
 import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.js';
-import { drawMemberAheadMs, hasQuorumClock } from '../plan/draw-member-clocks.js';
+import { drawMemberAheadMs } from '../plan/draw-member-clocks.js';
 import { addressOfMember, ClientNetwork } from './client-network.js';
 import { DiskConditions } from './disk-conditions.js';
 import { KvEndpoint } from './kv-endpoint.js';
@@ -218,7 +218,6 @@ export class World {
       incarnation: undefined,
       crashAt: undefined,
       level: this.releases.firstLevel(id),
-      peerLevels: new Map(),
       isGone: false,
     };
     this.hosts.set(id, host);
@@ -431,8 +430,8 @@ export class World {
       knownLevel: incarnation.features.known,
     });
     const loaded = await store.load();
-    // The older release stores no state hash, so this member restarts its hash and later adopts the leader's.
-    if (incarnation.features.known === 0) store.hashes.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
+    // As with a stored state that has no hash, this member restarts its hash and later adopts the leader's.
+    if (this.releases.isOld(incarnation)) store.hashes.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
     const transport = this.#transport(incarnation);
     const rebuild = () => rebuildState(store);
     const heap = this.space.newHeap();
@@ -443,11 +442,10 @@ export class World {
       machine: await rebuild(),
       rebuild,
       transport,
-      peerLevels: this.releases.peerLevelsOf(incarnation),
       clock: process,
       random: streamOf(this.plan.seed, `member ${id} ${loaded.boot}`),
       logger: this.#logger(id),
-      options: { ...this.nodeOptions(), features: incarnation.features, usesOwnClock: !hasQuorumClock(this.plan.seed) },
+      options: { ...this.nodeOptions(), features: incarnation.features },
     });
     if (process.isEnded) return;
     this.releases.useWhileMissing(incarnation, node);
@@ -500,7 +498,7 @@ export class World {
     const { electionMs } = this.plan;
     const streams =
       leaseHolders(this.plan) === 0 ? undefined : { renewing, electionMs, random: random('client watches') };
-    const hasHeartbeats = incarnation.features.known > 0 && sendsHeartbeats(this.plan.seed, id);
+    const hasHeartbeats = sendsHeartbeats(this.plan.seed, id);
     const sessions = new SessionEndpoint({
       ...deps,
       clients: node.clients,
@@ -624,7 +622,7 @@ export class World {
       levelOf: (to) => {
         const peer = this.hosts.get(to)?.incarnation;
         const isConnected = peer?.receiver !== undefined && !this.network.isCut(host.id, to);
-        return isConnected ? this.releases.announced(host.id, peer) : undefined;
+        return isConnected ? peer.features.known : undefined;
       },
       sendSnapshot: (to, snapshot) => {
         this.trace.event(() => `m${host.id} sends a snapshot to m${to}`, Number(host.id), Number(to), 3);

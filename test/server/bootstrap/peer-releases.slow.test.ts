@@ -1,0 +1,108 @@
+/** A member refuses peers below the floor: in the handshake of either direction, before a join, and before a bootstrap. */
+import { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { bootstrapRefusal, checkClusterRelease } from '../../../server/bootstrap/peer-releases.js';
+import { systemClock as clock } from '../../../server/lib/clock.js';
+import { endpointUrl } from '../../../server/lib/endpoint-url.js';
+import { FEATURE_LEVEL } from '../../../server/lib/feature-level.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { IGNORING_READER } from '../../../server/rpc/call/message-stream.js';
+import { UNLIMITED } from '../../../server/rpc/call/partial-message.js';
+import { MethodRegistry } from '../../../server/rpc/call/registry.js';
+import { encodeMessage } from '../../../server/rpc/framing/codec.js';
+import { GrpcJsServer } from '../../../server/rpc/grpc-js/server.js';
+import { Listeners } from '../../../server/rpc/listener/listeners.js';
+import { probeLevel } from '../../../server/rpc/peer/level-probe.js';
+import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.js';
+import { hello, helloRefusal } from '../../../server/rpc/peer/peer-frames.js';
+import { GrpcPeerTransport } from '../../../server/rpc/peer/peer-transport.js';
+import { decodeDescription, encodeDescription } from '../../../server/storage/codec/description.js';
+
+const clusterId = 7n;
+const REFUSAL = /member 2 runs a release before 0\.10\.0 \(feature level 8, .*stop all members, upgrade them together/;
+const helloOfPeer = (level: number) => ({ ...hello({ clusterId, memberId: 2n }, 1n, 'control'), level });
+
+/** Starts member 2, which responds to every handshake with `level`. Returns its URL. */
+async function peerAt(level: number): Promise<string> {
+  const methods = new MethodRegistry();
+  const reply = encodeMessage(PeerFrame, { frame: { $case: 'hello', value: helloOfPeer(level) } });
+  methods.streams.set(EXCHANGE_PATH, (stream) => ({ ...IGNORING_READER, message: () => void stream.write(reply) }));
+  const server = new GrpcJsServer({ methods, clock, receiveBytesMax: 1_024, budget: UNLIMITED, streamsMax: 10 });
+  const listeners = new Listeners({
+    clock,
+    logger: silentLogger,
+    isPeerPort: true,
+    onConnection: (socket) => server.accept(socket),
+  });
+  onTestFinished(() => {
+    listeners.stopListening();
+    listeners.destroyConnections();
+    server.close();
+  });
+  const [listening] = await listeners.listen([endpointUrl('127.0.0.1', 0)]);
+  return listening?.url ?? '';
+}
+
+/** Starts the transport of member 1. */
+async function startMember(peers: ReadonlyMap<bigint, readonly string[]>) {
+  const warnings: string[] = [];
+  const logger = {
+    ...silentLogger,
+    warn: (_: string, facts?: object) => void warnings.push(Object.values(facts ?? {}).join()),
+  };
+  const listen = [endpointUrl('127.0.0.1', 0)];
+  const transport = new GrpcPeerTransport({ identity: { clusterId, memberId: 1n }, listen, peers, clock, logger });
+  onTestFinished(() => transport.stop());
+  await transport.listen();
+  const ignore = (): void => undefined;
+  await transport.start({ receive: ignore, exited: ignore, unreachable: ignore, receiveSnapshot: async () => 0 });
+  return { transport, warnings };
+}
+
+describe('the peer handshake', () => {
+  it('refuses a caller below the floor', () => {
+    const refusalAt = (level: number) => helloRefusal(helloOfPeer(level), { clusterId, memberId: 1n }, () => false);
+    expect([8, 9, 10].map(refusalAt)).toEqual([expect.stringMatching(REFUSAL), undefined, undefined]);
+  });
+
+  it('refuses a dialed peer below the floor, and reports why', async () => {
+    const { transport, warnings } = await startMember(new Map([[2n, [await peerAt(8)]]]));
+    await expect.poll(() => transport.problemOf(2n)).toMatch(REFUSAL);
+    expect([transport.levelOf(2n), warnings]).toEqual([undefined, [expect.stringMatching(REFUSAL)]]);
+  });
+
+  it('reveals the level to a process that is no member', async () => {
+    const { transport } = await startMember(new Map());
+    const target = { url: transport.listening[0]?.url ?? '', certificates: undefined };
+    expect([await probeLevel(target, clusterId, 1n), await probeLevel(target, 8n, 1n)]).toEqual([
+      FEATURE_LEVEL,
+      undefined,
+    ]);
+  });
+});
+
+describe.each(['its peer URL', 'an alias'])('a join through a member that describes no level, at %s,', (way) => {
+  async function check(level: number): Promise<void> {
+    const url = await peerAt(level);
+    const members = [{ id: 2n, name: 'b', peerUrls: [url], clientUrls: [] }];
+    const target = { url: way === 'an alias' ? await peerAt(level) : url, certificates: undefined };
+    return checkClusterRelease(target, { clusterId, members, bootstrapDisks: new Map() });
+  }
+
+  it('is refused below the floor', () => expect(check(8)).rejects.toThrow(REFUSAL));
+  it('proceeds at the floor', () => expect(check(9)).resolves.toBeUndefined());
+});
+
+describe('a bootstrap', () => {
+  const described = (disk: string) => ({ clusterId, members: [], bootstrapDisks: new Map([[2n, disk]]) });
+
+  it('judges a peer that describes no level by its disk ID', () => {
+    expect(bootstrapRefusal(2n, described('seed-ab+level8@5'))).toMatch(REFUSAL);
+    expect(bootstrapRefusal(2n, described('ab'))).toContain('feature level 0');
+    expect(bootstrapRefusal(2n, described('seed-ab+level9@5'))).toBeUndefined();
+  });
+
+  it('accepts an upgraded peer that has kept its disk ID', () => {
+    expect(bootstrapRefusal(2n, decodeDescription(encodeDescription(described('seed-ab+level8'))))).toBeUndefined();
+  });
+});
