@@ -32,7 +32,7 @@ jobs:
       QUORATE_CI: "1"
       TIER: ${{ inputs.tier }}
     steps:
-      # The compatibility tests build earlier releases from the history.
+      # The compatibility tests build the previous release from the history.
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0

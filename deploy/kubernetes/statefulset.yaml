@@ -88,8 +88,7 @@ spec:
           args:
             - --peer-service=quorate-headless
             # Number of initial members. Do not change it when you scale.
-            # The former name of --bootstrap-size, which the 0.1.0 image also accepts.
-            - --founding-size=3
+            - --bootstrap-size=3
             - --leave-on-scale-down
             - --listen-client-urls=http://0.0.0.0:2379
             - --listen-peer-urls=http://0.0.0.0:2380
@@ -109,7 +108,6 @@ spec:
             # Settings of quoratectl, for `kubectl exec`.
             - name: QUORATE_ENDPOINTS
               value: http://localhost.quorate-headless:2379
-            # Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
             - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
               value: $(POD_NAMESPACE).svc.cluster.local
             # Overlays patch the variables by position, so a new one goes last.

@@ -65,15 +65,12 @@ extraEnv: [{ name: UV_THREADPOOL_SIZE, value: '32' }]
 `;
 
 describe.skipIf(tools === undefined)('the Helm value bootstrapSize (the initial cluster size)', () => {
-  it.each(['bootstrapSize=5', 'foundingSize=5', 'bootstrapSize=5,foundingSize=5'])(
-    'bootstraps five members with %s',
-    async (values) => {
-      expect(JSON.stringify(await setOf(ownChart, '--set', values))).toContain('"--founding-size=5"');
-    },
-  );
-
-  it('is rejected if it contradicts its alias foundingSize', async () => {
-    await expect(render(ownChart, '--set', 'bootstrapSize=3,foundingSize=5')).rejects.toThrow('set only one of them');
+  it.each([
+    ['bootstrapSize=5', 5],
+    ['bootstrapSize=5,foundingSize=3', 5],
+    ['bootstrapSize=null,foundingSize=3', 3],
+  ])('with %s bootstraps %i members', async (values, size) => {
+    expect(JSON.stringify(await setOf(ownChart, '--set', values))).toContain(`"--bootstrap-size=${size}"`);
   });
 });
 
@@ -85,7 +82,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
   it('renders valid Kubernetes objects with the default values and with every value set', async () => {
     const values = join(scratch, 'values.yaml');
     await writeFile(values, everyValue);
-    // `helm upgrade --reuse-values` can pass the values of an older chart that had no `tls` key.
+    // `helm upgrade --reuse-values` can pass values that lack a key of this chart.
     for (const args of [[], ['--values', values], ['--set', 'leaveOnScaleDown=false'], ['--set', 'tls=null']]) {
       const objects = await render(ownChart, ...args);
       expect(brokenRules(objects)).toEqual([]);
@@ -214,7 +211,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
   it.each([
     'replicas=3',
     'replicaCount=three',
-    'foundingSize=0',
+    'foundingSize=5',
     'bootstrapSize=0',
     'image.digest=latest',
     'persistence.size=8GB',
@@ -283,17 +280,6 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     const [args, environment] = startedAs('quorate-0', template.spec.containers[0]);
     expect(environment['QUORATE_USER']).toBe('root');
     expect(args).toContain(`--initial-root-password-file=${environment['QUORATE_PASSWORD_FILE']}`);
-  });
-
-  it('stays compatible with the 0.1.0 image: its only newer flag is the optional --initial-root-password-file', async () => {
-    const released =
-      `peer-service founding-size leave-on-scale-down listen-client-urls listen-peer-urls listen-metrics-urls data-dir
-      auto-compaction-retention cert-file key-file trusted-ca-file peer-cert-file peer-key-file peer-trusted-ca-file`.split(
-        /\s+/,
-      );
-    const { template } = await setOf(ownChart, '--set', 'tls.certManager.enabled=true,auth.rootPasswordSecret=root');
-    const flags = template.spec.containers[0].args.map((arg) => arg.replace(/^--|=.*/g, ''));
-    expect(flags.filter((flag) => !released.includes(flag))).toEqual(['initial-root-password-file']);
   });
 
   it('admits its test and backup pods to the client port in the NetworkPolicy', async () => {
@@ -527,9 +513,8 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
   it.each([
     ['replicaCount=0', true],
     ['replicaCount=2', true],
-    ['replicaCount=1,foundingSize=1', true],
+    ['replicaCount=1,bootstrapSize=1', true],
     ['replicaCount=1', false],
-    ['replicaCount=2,foundingSize=4', false],
     ['replicaCount=2,bootstrapSize=4', false],
     ['replicaCount=0,restore.waitForMajority=false', false],
   ])(

@@ -1,9 +1,7 @@
 # Number of members: 3 or 5 in production, 1 for testing.
 replicaCount: 3
 # Number of initial members (--bootstrap-size), at most replicaCount. Never change it after installation.
-# bootstrapSize: 3
-# The former name of bootstrapSize. It applies unless bootstrapSize is set.
-foundingSize: 3
+bootstrapSize: 3
 # Members leave the cluster automatically on scale-down. Gives the pods RBAC permission to read their StatefulSet.
 leaveOnScaleDown: true
 # Revisions of at most 14 digits, which Lua clients such as APISIX need. Set it before installation: revisions never get shorter.

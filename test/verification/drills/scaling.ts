@@ -8,7 +8,7 @@ export const scaling: Drill = {
   isSmooth: true,
   async run(context) {
     const { set } = context;
-    const load = await context.begin(1, '--founding-size=1');
+    const load = await context.begin(1, '--bootstrap-size=1');
     for (const replicas of [3, 1]) {
       await set.scale(replicas);
       await set.untilReady();

@@ -27,9 +27,9 @@ export const otherOptions: Drill = {
   async run(context) {
     const { set } = context;
     // Pods 1 and 2 join later, so no flag contains their addresses.
-    const load = await context.begin(3, '--founding-size=1');
+    const load = await context.begin(3, '--bootstrap-size=1');
     await set.update({ ...withArguments(set.spec, '--peer-service=quorate-peers'), serviceName: 'quorate-peers' });
-    await set.update(withArguments(set.spec, '--founding-size=5'));
+    await set.update(withArguments(set.spec, '--bootstrap-size=5'));
     await untilVoters(set.pods);
     await load.untilWritten();
   },

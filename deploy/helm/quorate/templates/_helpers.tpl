@@ -36,14 +36,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
-{{/* The number of initial members. foundingSize, its former name, holds the default. */}}
+{{/* The number of initial members. `helm upgrade --reuse-values` can omit the chart's default. */}}
 {{- define "quorate.bootstrapSize" -}}
-{{- $former := .Values.foundingSize | default 3 | int -}}
-{{- $size := .Values.bootstrapSize | default $former | int -}}
-{{- if and (ne $former 3) (ne $former $size) -}}
-{{- fail (printf "bootstrapSize is %d, but its former name foundingSize is %d: set only one of them" $size $former) -}}
-{{- end -}}
-{{- $size -}}
+{{- .Values.bootstrapSize | default 3 | int -}}
 {{- end -}}
 
 {{/* DNS domain of the Services in the release's namespace. */}}

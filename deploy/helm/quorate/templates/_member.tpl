@@ -12,7 +12,6 @@
 # Settings of quoratectl, for `kubectl exec`.
 - name: QUORATE_ENDPOINTS
   value: {{ include "quorate.clientScheme" . }}://localhost.{{ include "quorate.fullname" . }}-headless:2379
-# Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
 - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
   value: $(POD_NAMESPACE).svc.{{ .Values.clusterDomain | default "cluster.local" }}
 - name: POD_NODE_NAME

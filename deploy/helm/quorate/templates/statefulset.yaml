@@ -79,8 +79,7 @@ spec:
           {{- include "quorate.containerSettings" . | nindent 10 }}
           args:
             - --peer-service={{ include "quorate.fullname" . }}-headless
-            # The former name of --bootstrap-size, which the 0.1.0 image also accepts.
-            - --founding-size={{ include "quorate.bootstrapSize" . }}
+            - --bootstrap-size={{ include "quorate.bootstrapSize" . }}
             {{- if .Values.leaveOnScaleDown }}
             - --leave-on-scale-down
             {{- end }}
@@ -109,7 +108,6 @@ spec:
             - {{ print "--peer-cert-allowed-cn=" . | quote }}
             {{- end }}
             {{- if (.Values.auth).rootPasswordSecret }}
-            # Not a variable, so that the 0.1.0 image fails instead of running without authentication.
             - --initial-root-password-file=/etc/quorate/root/password
             {{- end }}
             {{- with .Values.extraArgs }}

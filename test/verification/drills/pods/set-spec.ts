@@ -47,7 +47,7 @@ export async function readSetSpec(): Promise<SetSpec> {
   return parse(text.replaceAll('$(POD_NAMESPACE)', NAMESPACE)).spec;
 }
 
-/** Returns `set` with the `changed` flags, such as --founding-size=1, replacing any flags of the same name. */
+/** Returns `set` with the `changed` flags, such as --bootstrap-size=1, replacing any flags of the same name. */
 export function withArguments(set: SetSpec, ...changed: readonly string[]): SetSpec {
   const nameOf = (argument: string): string => argument.split('=', 1)[0] ?? '';
   const { spec } = set.template;
