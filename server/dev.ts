@@ -3,12 +3,12 @@ import { ownVersion } from '#common/platform/package-root.js';
 import { ConfigError } from './config/config.js';
 import { checkPorts, claimDataDir } from './dev/dev-checks.js';
 import { DevCluster, type LeaderReport } from './dev/dev-cluster.js';
-import { type DevCommand, type DevPlan, planDev } from './dev/dev-plan.js';
+import { type DevPlan, planDev } from './dev/dev-plan.js';
 import { type ExitReason, FatalError } from './host/exit-codes.js';
 import { LEADER_KNOWN } from './node/status-notifier.js';
 import { type HostProcess, stopTimeoutMs } from './run.js';
 
-const DEV_USAGE = `Usage: quorate dev [flags]
+const USAGE = `Usage: quorate dev [flags]
 
 Runs a cluster for development on 127.0.0.1, and prints its endpoints when it is ready. Ctrl-C stops it.
 Each member is a separate process: kill one of three to test a failover.
@@ -22,24 +22,14 @@ All other flags are passed to each member, such as --log-level=info. See quorate
 QUORATE_* and ETCD_* environment variables are ignored.
 `;
 
-const CLUSTER_USAGE = `Usage: npm run cluster -- [flags]
-
-Runs three members on 127.0.0.1, and keeps their data in ./data-cluster. Ctrl-C stops them.
-
-For --members, --port and --data-dir, see quorate dev --help.
-All other flags and the QUORATE_* environment variables are passed to each member. See quorate --help.
-ETCD_* environment variables are ignored.
-`;
-
-const USAGE: Readonly<Record<DevCommand, string>> = { dev: DEV_USAGE, 'dev-cluster': CLUSTER_USAGE };
 const PARENT_CHECK_MS = 500;
 
 /** Runs the command. `host.args` holds the arguments after the word `dev`. */
-export async function dev(host: HostProcess, command: DevCommand = 'dev'): Promise<ExitReason> {
+export async function dev(host: HostProcess): Promise<ExitReason> {
   try {
-    const plan = planDev(host.args, host.environment, command);
+    const plan = planDev(host.args, host.environment);
     if (plan.action === 'run') return await runCluster(host, plan);
-    host.printOut(plan.action === 'help' ? USAGE[command] : `quorate ${ownVersion()}\n`);
+    host.printOut(plan.action === 'help' ? USAGE : `quorate ${ownVersion()}\n`);
     return 'stopped';
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof FatalError)) throw error;

@@ -47,8 +47,7 @@ void runCommand().then((reason) => exitProcess(exitCodes[reason]));
 
 async function runCommand(): Promise<ExitReason> {
   if (command === 'restore' || command === 'import-etcd') return restore();
-  if (command === 'dev' || command === 'dev-cluster')
-    return (await import('./dev.js')).dev({ ...host, args: rest }, command);
+  if (command === 'dev') return (await import('./dev.js')).dev({ ...host, args: rest });
   if (command === 'dev-member' && process.send !== undefined)
     return serve((await import('./dev.js')).devMemberHost({ ...host, args: rest }));
   return serve(host);

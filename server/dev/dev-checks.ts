@@ -51,7 +51,7 @@ async function readLayout(dataDir: string): Promise<DevLayout | undefined> {
   const used = ['m1', 'm2', 'm3'].filter((name) => existsSync(join(dataDir, name, IDENTITY_FILE)));
   if (used.length === 0) return undefined;
   const text = await ifExists(readFile(join(dataDir, LAYOUT_FILE), 'utf8'));
-  // Without the file, the members were created by hand or by the `npm run cluster` of an older release.
+  // Without the file, the members were not created by this command. They are assumed to use the default ports.
   if (text === undefined) return { members: used.join() === 'm1' ? 1 : 3 };
   try {
     return layoutSchema.parse(JSON.parse(text));

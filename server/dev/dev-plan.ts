@@ -55,60 +55,30 @@ const LOG_DEFAULTS: readonly (readonly [OptionName, string])[] = [
   ['log-format', 'console'],
 ];
 
-/** `dev-cluster` is the internal command of `npm run cluster`. It accepts settings that `dev` ignores or rejects. */
-export type DevCommand = 'dev' | 'dev-cluster';
-
-interface CommandRules {
-  /** Returns whether the members inherit an environment variable. */
-  readonly inherits: (variable: string) => boolean;
-  /** The fixed options that a flag may set, to the same value for all members. */
-  readonly overridable: readonly OptionName[];
-  readonly logDefaults: typeof LOG_DEFAULTS;
-  readonly isLoopbackOnly: boolean;
-}
-
-const RULES: Readonly<Record<DevCommand, CommandRules>> = {
-  dev: {
-    inherits: (variable) => !/^(QUORATE|ETCD)_/i.test(variable),
-    overridable: [],
-    logDefaults: LOG_DEFAULTS,
-    isLoopbackOnly: true,
-  },
-  'dev-cluster': {
-    inherits: (variable) =>
-      !/^ETCD_/i.test(variable) && !FIXED_OPTIONS.some((name) => environmentName(name) === variable),
-    overridable: ['advertise-client-urls', 'initial-cluster'],
-    logDefaults: [],
-    isLoopbackOnly: false,
-  },
-};
-
 /** `args` holds the arguments after the word `dev`. Throws ConfigError if a flag is invalid. */
 export function planDev(
   args: readonly string[],
   environment: Environment,
-  command: DevCommand = 'dev',
 ): DevPlan | { readonly action: 'help' | 'version' } {
-  const { inherits, overridable, logDefaults, isLoopbackOnly } = RULES[command];
-  const inherited = Object.fromEntries(Object.entries(environment).filter(([name]) => inherits(name)));
+  const inherited = Object.fromEntries(Object.entries(environment).filter(([name]) => !/^(QUORATE|ETCD)_/i.test(name)));
   const own = new CommandLine(args, OWN_FLAGS);
   const { action, own: given } = collectGiven(own.others, inherited);
   if (action !== 'run') return { action };
-  const fixed = FIXED_OPTIONS.flatMap((name) => given.values.get(name)?.source ?? []).filter(
-    (source) => !overridable.some((name) => source === `--${name}`),
-  );
+  const fixed = FIXED_OPTIONS.flatMap((name) => given.values.get(name)?.source ?? []);
   const fixedFlags = fixed.filter((source) => source.startsWith('--'));
   throwIfAny(fixedFlags.map((flag) => `${flag} is set by quorate dev: use --port, or run quorate without dev`));
 
   const layout = parseLayout(own.get('members') ?? '1', own.get('port'));
   const dataDir = own.get('data-dir') === IN_MEMORY ? undefined : own.get('data-dir');
-  const logFlags = logDefaults.filter(([name]) => !given.values.has(name)).map(([name, value]) => `--${name}=${value}`);
+  const logFlags = LOG_DEFAULTS.filter(([name]) => !given.values.has(name)).map(
+    ([name, value]) => `--${name}=${value}`,
+  );
   const members = planMembers(layout, dataDir, [...logFlags, ...own.others]);
   const configs = members.flatMap((member) => {
     const loaded = loadConfig(member.args, inherited);
     return loaded.action === 'run' ? [loaded.config] : [];
   });
-  if (isLoopbackOnly) for (const config of configs) throwIfAny(listenerProblems(config));
+  for (const config of configs) throwIfAny(listenerProblems(config));
   return {
     action,
     layout,
@@ -116,7 +86,7 @@ export function planDev(
     dataDir,
     hasConsole: configs[0]?.console !== 'off',
     environment: inherited,
-    ignored: [...settingVariables(environment).filter((name) => !inherits(name)), ...fixed],
+    ignored: [...settingVariables(environment), ...fixed],
   };
 }
 

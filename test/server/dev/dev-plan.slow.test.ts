@@ -1,23 +1,16 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { loadConfig } from '../../../server/config/config.js';
 import type { Environment } from '../../../server/config/config-sources.js';
 import { claimDataDir } from '../../../server/dev/dev-checks.js';
-import { type DevCommand, type DevPlan, planDev } from '../../../server/dev/dev-plan.js';
+import { type DevPlan, planDev } from '../../../server/dev/dev-plan.js';
 
-function planOf(line: string, environment: Environment = {}, command: DevCommand = 'dev'): DevPlan {
-  const plan = planDev(line.split(' ').filter(Boolean), environment, command);
+function planOf(line: string, environment: Environment = {}): DevPlan {
+  const plan = planDev(line.split(' ').filter(Boolean), environment);
   if (plan.action !== 'run') throw new Error(`the action is ${plan.action}`);
   return plan;
-}
-
-const script: string = JSON.parse(await readFile('package.json', 'utf8')).scripts.cluster;
-
-function clusterPlanOf(line: string, environment: Environment = {}): DevPlan {
-  const [, command, flags] = /quorate\.cjs (\S+) (.*)/.exec(script) ?? [];
-  return planOf(`${flags} ${line}`, environment, command as DevCommand);
 }
 
 /** Creates a temporary directory with an identity file in each of the subdirectories `members`. */
@@ -42,8 +35,8 @@ describe('the flags of quorate dev', () => {
     ]);
   });
 
-  it('give the members of `npm run cluster` the documented ports and directories, and forward other flags', () => {
-    const { members } = clusterPlanOf('--log-level debug');
+  it('give three members the documented ports and directories, and forward other flags', () => {
+    const { members } = planOf('--members 3 --data-dir data-cluster --log-level debug');
     expect(members.map(({ args }) => args)).toEqual(
       ['2', '22', '32'].map((prefix, index) => [
         `--name=m${index + 1}`,
@@ -53,6 +46,7 @@ describe('the flags of quorate dev', () => {
         `--listen-peer-urls=http://127.0.0.1:${prefix}380`,
         `--initial-advertise-peer-urls=http://127.0.0.1:${prefix}380`,
         '--initial-cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.1:22380,m3=http://127.0.0.1:32380',
+        '--log-format=console',
         '--log-level',
         'debug',
       ]),
@@ -87,37 +81,6 @@ describe('the flags of quorate dev', () => {
     expect(plan.environment).toEqual({ HOME: '/home' });
     expect(plan.ignored).toEqual(['QUORATE_DATA_DIR', 'ETCD_CORS', `${file}:1: name`]);
     expect(loadConfig(plan.members[0]?.args ?? [], {})).toMatchObject({ config: { name: 'm1', logLevel: 'info' } });
-  });
-});
-
-describe('npm run cluster (a local three-member cluster)', () => {
-  const loaded = ({ members, environment }: DevPlan) => loadConfig(members[0]?.args ?? [], environment);
-
-  it.each<[string, Environment, object]>([
-    ['', {}, { logLevel: 'info', logFormat: 'auto' }],
-    ['', { QUORATE_LOG_LEVEL: 'debug', QUORATE_MAX_TXN_OPS: '7' }, { logLevel: 'debug', maxTxnOps: 7 }],
-    ['--log-level=error', { QUORATE_LOG_LEVEL: 'debug' }, { logLevel: 'error' }],
-    ['--advertise-client-urls=http://localhost:9', {}, { advertiseClientUrls: [{ url: 'http://localhost:9' }] }],
-    ['--members=1 --initial-cluster=m1=http://127.0.0.1:2380', {}, { initialCluster: [{ name: 'm1' }] }],
-    ['--members=1 --listen-metrics-urls=http://0.0.0.0:2381', {}, { listenMetricsUrls: [{ port: 2381 }] }],
-  ])('configures its members from the flags %j and the environment variables %j', (line, environment, config) => {
-    const plan = clusterPlanOf(line, environment);
-    expect(loaded(plan)).toMatchObject({ config });
-    expect(plan.ignored).toEqual([]);
-  });
-
-  it('applies a config file, and names each setting that it ignores', async () => {
-    const file = join(await folderWith(), 'config.yml');
-    await writeFile(file, 'name: other\nlog-level: error\n');
-    const plan = clusterPlanOf('', { QUORATE_CONFIG_FILE: file, QUORATE_DATA_DIR: '/data', ETCD_CORS: '*' });
-    expect(loaded(plan)).toMatchObject({ config: { name: 'm1', logLevel: 'error' } });
-    expect(plan.environment).toEqual({ QUORATE_CONFIG_FILE: file });
-    expect(plan.ignored).toEqual(['QUORATE_DATA_DIR', 'ETCD_CORS', `${file}:1: name`]);
-  });
-
-  it('rejects an invalid variable, and a flag that must differ between members', () => {
-    expect(() => clusterPlanOf('', { QUORATE_LOG_LEVEL: 'loud' })).toThrow('QUORATE_LOG_LEVEL');
-    expect(() => clusterPlanOf('--name=a')).toThrow('--name is set by');
   });
 });
 
