@@ -56,7 +56,7 @@ export interface ConsoleAccess {
   locksOf(client: string, limit: number): Promise<readonly ClientLock[]>;
   /** Fetches the leases that the client of this name renews from the leader. Needs the root role. */
   leasesOf(client: string): Promise<readonly bigint[]>;
-  /** Fetches a member's load in the last hour. It is empty if the member does not respond or runs an older release. */
+  /** Fetches a member's load in the last hour. It is empty if the member does not respond. */
   loadHistory(member: bigint): Promise<readonly LoadPeriod[]>;
   /** Returns the recent former holders of a lock, oldest first. Needs read permission for the lock. */
   formerHolders(name: ByteString): readonly FormerHolder[];

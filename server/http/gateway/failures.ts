@@ -1,4 +1,4 @@
-/** The gateway's error responses. They carry the text twice: older clients read `error`, newer clients `message`. */
+/** The gateway's error responses. They carry the text twice: clients of etcd read either `error` or `message`. */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf } from '../../rpc/call/in-process.js';

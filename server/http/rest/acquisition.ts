@@ -5,7 +5,7 @@
  */
 import { LeaseDefinition, LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
+import { byteStringFrom } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { AS_MEMBER } from '../../member/member.js';
 import type { Caller } from '../../state/model/caller.js';
@@ -21,7 +21,6 @@ import {
 } from './attempts.js';
 import type { Calls } from './calls.js';
 import { keepRenewing, revokeWithRetry } from './lock-leases.js';
-import { namesFor } from './lock-names.js';
 
 export type HeldLock = Readonly<Record<'token' | 'lease' | 'ttl', bigint>>;
 
@@ -70,11 +69,10 @@ class Attempt {
   }
 
   /** Acquires the lock under `lease`. Resolves with the fencing token, or with 0 if the lock is not available in time. */
-  async #acquire({ names, ttl, waitMs, metadata }: LockRequest, lease: bigint): Promise<bigint> {
+  async #acquire({ name, ttl, waitMs, metadata }: LockRequest, lease: bigint): Promise<bigint> {
     const { auth } = this.#deps;
     const caller = auth.callerOf(this.#calls.credentials);
-    const fields = { names: await namesFor(auth, caller, names), metadata };
-    const holder = GrantAcquireRequest.create({ ...fields, attempt: newAttemptId(), lease });
+    const holder = GrantAcquireRequest.create({ names: [name], metadata, attempt: newAttemptId(), lease });
     if (waitMs === 0 || ttl <= WAITER_TTL_S_MAX) return sendAcquire(this.#calls, holder, waitMs);
     const token = await sendAcquire(this.#calls, holder, 0);
     if (token > 0n) return token;
@@ -106,7 +104,7 @@ function mutexCommand({ attempt, lease, names, metadata }: GrantAcquireRequest):
     ...defaults,
     attempt,
     lease,
-    names: names.map(byteStringFrom).toSorted(compareByteStrings),
+    names: names.map(byteStringFrom),
     metadata: byteStringFrom(metadata),
     mode: 'exclusive',
     mayWait: true,

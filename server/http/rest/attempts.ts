@@ -7,7 +7,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import { CallFailed, type Calls, failedWith } from './calls.js';
 import type { OwnLeases } from './lock-leases.js';
-import type { LockAuth, Names } from './lock-names.js';
+import type { LockAuth } from './lock-names.js';
 
 /** The maximum TTL of a waiter's lease, and so the time by which a waiter outlives its member. */
 export const WAITER_TTL_S_MAX = 10;
@@ -24,7 +24,7 @@ export interface LockDeps {
 }
 
 export interface LockRequest {
-  readonly names: Names;
+  readonly name: Buffer;
   /** The TTL of the held lock, in seconds. */
   readonly ttl: number;
   readonly waitMs: number;

@@ -74,7 +74,7 @@ async function tryLock(calls: Calls, deps: LockDeps, request: ExpiringRequest): 
 
 async function waitForLock(calls: Calls, deps: LockDeps, request: ExpiringRequest): Promise<ExpiringLock | undefined> {
   const { auth, grants, leases, clock } = deps;
-  const { names, owner, ttl, waitMs } = request;
+  const { name, owner, ttl, waitMs } = request;
   // The client's auth token may expire during the wait.
   const caller = auth.callerOf(calls.credentials);
   const grantRequest = LeaseGrantRequest.create({ TTL: BigInt(WAITER_TTL_S_MAX) });
@@ -85,7 +85,7 @@ async function waitForLock(calls: Calls, deps: LockDeps, request: ExpiringReques
   try {
     const token = await sendAcquire(calls, fields, waitMs);
     if (token === 0n) return undefined;
-    const extension = { kind: 'grantExtend', name: byteStringFrom(names.own), owner, durationMs: ttl * 1_000 } as const;
+    const extension = { kind: 'grantExtend', name: byteStringFrom(name), owner, durationMs: ttl * 1_000 } as const;
     const extended = await grants.acquire({ ...extension, token: Number(token) }, { caller }).catch(rethrowAsReleased);
     if (BigInt(extended.token) !== token) throw new QuorateError('GRANT_NOT_FOUND');
     held = { attempt: fields.attempt, token };
@@ -98,8 +98,7 @@ async function waitForLock(calls: Calls, deps: LockDeps, request: ExpiringReques
   }
 }
 
-/** The lock has no legacy name, so that the SDK needs no further permission to extend or release it. */
-function toWire({ names, owner, metadata }: ExpiringRequest, seconds: number): GrantAcquireRequest {
+function toWire({ name, owner, metadata }: ExpiringRequest, seconds: number): GrantAcquireRequest {
   const expiry = { mode: GrantMode.EXPIRING, owner, durationMs: seconds * 1_000 };
-  return GrantAcquireRequest.create({ attempt: newAttemptId(), names: [names.own], metadata, ...expiry });
+  return GrantAcquireRequest.create({ attempt: newAttemptId(), names: [name], metadata, ...expiry });
 }

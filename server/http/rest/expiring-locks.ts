@@ -13,7 +13,7 @@ import { type Calls, failedWith } from './calls.js';
 import { acquireExpiring, releaseWithRetry } from './expiring-acquisition.js';
 import { assertNoForm, lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
 import { findHolder } from './lock-holders.js';
-import { lockNames } from './lock-names.js';
+import { lockName } from './lock-names.js';
 import { BadRequest, type Target } from './target.js';
 
 const { extend, releaseOwned } = CoordinationDefinition.methods;
@@ -40,7 +40,7 @@ export async function extendExpiring(exchange: Exchange, target: Target, calls: 
   const owner = ownerOf(target);
   target.allowOnly('ttl', 'owner', 'namespace');
   assertNoForm(exchange.request);
-  const { own: name } = lockNames(target);
+  const name = lockName(target);
   const ttl = target.integer('ttl', 1, TTL_S_MAX);
   const durationMs = ttl === undefined ? await currentDurationMs(calls, deps, name, owner) : ttl * 1_000;
   if (durationMs === undefined) {
@@ -59,7 +59,7 @@ export async function extendExpiring(exchange: Exchange, target: Target, calls: 
 export async function releaseExpiring(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   const owner = ownerOf(target);
   target.allowOnly('owner', 'namespace');
-  const request = GrantReleaseOwnedRequest.create({ name: lockNames(target).own, owner });
+  const request = GrantReleaseOwnedRequest.create({ name: lockName(target), owner });
   const { released } = await calls.unary(CoordinationDefinition, releaseOwned, request);
   if (released) exchange.response.writeHead(204).end();
   else notHeld(exchange);
@@ -68,10 +68,10 @@ export async function releaseExpiring(exchange: Exchange, target: Target, calls:
 async function currentDurationMs(
   calls: Calls,
   deps: LockDeps,
-  own: Buffer,
+  name: Buffer,
   owner: string,
 ): Promise<number | undefined> {
-  const holder = await findHolder(calls, deps, { own, legacy: undefined }, (entry) => entry.owner === owner);
+  const holder = await findHolder(calls, deps, name, (entry) => entry.owner === owner);
   return holder?.durationMs;
 }
 

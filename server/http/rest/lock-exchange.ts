@@ -5,7 +5,7 @@ import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import type { LockRequest } from './attempts.js';
 import type { Calls } from './calls.js';
-import { lockNames } from './lock-names.js';
+import { lockName } from './lock-names.js';
 import { BadRequest, type Target } from './target.js';
 
 const TTL_S = 60;
@@ -21,7 +21,7 @@ export function lockRequestOf({ request }: Exchange, target: Target, ttlMax: num
   const wait = target.integer('wait', 0, WAIT_S_MAX) ?? 0;
   const agent = request.headers['user-agent']?.slice(0, AGENT_LENGTH_MAX) ?? 'HTTP';
   const metadata = ownCopy(Buffer.from(`${agent} at ${request.socket.remoteAddress}`));
-  return { names: lockNames(target), ttl, waitMs: wait * 1_000, metadata };
+  return { name: lockName(target), ttl, waitMs: wait * 1_000, metadata };
 }
 
 /** Throws BadRequest if the request has a form body, as `curl -d` sends it. */

@@ -6,9 +6,9 @@ import { AS_MEMBER } from '../../member/member.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { LockDeps } from './attempts.js';
 import type { Calls } from './calls.js';
-import { assertMayHold, type Names, namesFor } from './lock-names.js';
+import { assertMayHold } from './lock-names.js';
 
-/** Releases up to 0.2.0 gave REST requests a UUID without the prefix, and the same metadata: `AGENT at ADDRESS`. */
+/** In stored data, a REST holder can have a UUID without the prefix. Its metadata identifies it: `AGENT at ADDRESS`. */
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 const REST_METADATA = / at [\da-f.:]+$/;
 
@@ -16,7 +16,7 @@ const REST_METADATA = / at [\da-f.:]+$/;
 export async function findHolder(
   calls: Calls,
   deps: LockDeps,
-  names: Names,
+  name: Buffer,
   matches: (holder: GrantEntry) => boolean,
 ): Promise<GrantEntry | undefined> {
   // Only an in-process call passes the member's admission checks, and this one is open to every user.
@@ -25,7 +25,7 @@ export async function findHolder(
     LeaseDefinition.methods.leaseTimeToLive,
     LeaseTimeToLiveRequest.create(),
   );
-  const found = readHolder(calls, deps, names, matches);
+  const found = readHolder(calls, deps, name, matches);
   // The two reads share their round trips, but an error of the first takes precedence.
   found.catch(() => undefined);
   await admitted;
@@ -40,15 +40,10 @@ export function isRestHolder({ attempt, metadata }: GrantEntry): boolean {
 async function readHolder(
   calls: Calls,
   { auth, grants }: LockDeps,
-  names: Names,
+  name: Buffer,
   matches: (holder: GrantEntry) => boolean,
 ): Promise<GrantEntry | undefined> {
-  const caller = auth.callerOf(calls.credentials);
-  await assertMayHold(auth, caller, names.own);
-  for (const name of await namesFor(auth, caller, names)) {
-    const { queues } = await grants.describe({ key: byteStringFrom(name), rangeEnd: '' }, 1, AS_MEMBER);
-    const holder = queues[0]?.granted.find((entry) => entry.barsUntilMs === 0 && matches(entry));
-    if (holder !== undefined) return holder;
-  }
-  return undefined;
+  await assertMayHold(auth, auth.callerOf(calls.credentials), name);
+  const { queues } = await grants.describe({ key: byteStringFrom(name), rangeEnd: '' }, 1, AS_MEMBER);
+  return queues[0]?.granted.find((entry) => entry.barsUntilMs === 0 && matches(entry));
 }

@@ -1,6 +1,6 @@
 /**
  * Warns of a request that probably selects another lock or election than its sender intends. The request keeps its
- * meaning, because members of all releases must grant the same lock for it. The response body stays the same too.
+ * meaning, because every member must grant the same lock for it. The response body stays the same too.
  */
 import { looksLikeFullName } from '#common/lock-names.js';
 import type { Clock } from '../../lib/clock.js';

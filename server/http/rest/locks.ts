@@ -8,11 +8,7 @@ import {
   LeaseKeepAliveResponse,
   LeaseRevokeRequest,
 } from '@quorate/proto/etcd/lease.js';
-import {
-  CoordinationDefinition,
-  GrantDescribeRequest,
-  type GrantQueue,
-} from '@quorate/proto/quorate/v1/coordination.js';
+import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import type { Logger } from '../../lib/logger.js';
 import { AS_MEMBER } from '../../member/member.js';
 import { audit } from '../../member/auth/audit.js';
@@ -25,7 +21,7 @@ import { CallFailed, type Calls } from './calls.js';
 import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
 import { findHolder, isRestHolder } from './lock-holders.js';
 import { revokeWithRetry } from './lock-leases.js';
-import { lockNames, type Names, noneIfDenied } from './lock-names.js';
+import { lockName } from './lock-names.js';
 import { BadRequest, leaseText, type Target } from './target.js';
 
 const { describe } = CoordinationDefinition.methods;
@@ -49,9 +45,9 @@ export async function takeLock(exchange: Exchange, target: Target, calls: Calls,
 
 /** Renews the lease even if it does not hold the named lock, because a script with a wrong name may ignore the 404. */
 export async function renewLock(exchange: Exchange, target: Target, calls: Calls, deps: LockDeps): Promise<void> {
-  const { lease, names } = heldBy(target);
+  const { lease, name } = heldBy(target);
   const ttl = await renewed(calls, lease);
-  const holder = ttl === 0n ? undefined : await findHolder(calls, deps, names, isOn(lease));
+  const holder = ttl === 0n ? undefined : await findHolder(calls, deps, name, isOn(lease));
   if (holder === undefined) {
     notHeld(exchange);
     return;
@@ -62,8 +58,8 @@ export async function renewLock(exchange: Exchange, target: Target, calls: Calls
 
 /** Revokes a lease that `takeLock` has created. Any other lease may have further locks, so only the named lock ends. */
 export async function releaseLock(exchange: Exchange, target: Target, calls: Calls, deps: ReleaseDeps): Promise<void> {
-  const { lease, names } = heldBy(target);
-  const holder = await findHolder(calls, deps, names, isOn(lease));
+  const { lease, name } = heldBy(target);
+  const holder = await findHolder(calls, deps, name, isOn(lease));
   if (holder === undefined) {
     notHeld(exchange);
     return;
@@ -92,24 +88,24 @@ async function evict({ credentials }: Calls, deps: ReleaseDeps, holder: GrantEnt
 /** Responds with the holders of a lock and the number of waiters. */
 export async function showLock(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   target.allowOnly('namespace');
-  const queues = await queuesOf(calls, lockNames(target));
-  const granted = new Map(queues.flatMap((queue) => queue.granted.map((entry) => [entry.attempt, entry] as const)));
-  const holders = Array.from(granted.values(), ({ token, lease, metadata, ageMs, owner, remainingMs }) => ({
+  const request = GrantDescribeRequest.create({ name: lockName(target) });
+  const { queues } = await calls.unary(CoordinationDefinition, describe, request);
+  const { granted = [], waitingCount: waiting = 0 } = queues[0] ?? {};
+  const holders = granted.map(({ token, lease, metadata, ageMs, owner, remainingMs }) => ({
     token: Number(token),
     lease: leaseText(lease),
     age: Number(ageMs) / 1_000,
     about: metadata.toString(),
     ...(remainingMs !== undefined && { owner, remaining: remainingMs / 1_000 }),
   }));
-  const waiting = queues.reduce((max, queue) => Math.max(max, queue.waitingCount), 0);
   replyWithJson(exchange, { holders, waiting });
 }
 
-function heldBy(target: Target): { readonly names: Names; readonly lease: bigint } {
+function heldBy(target: Target): { readonly name: Buffer; readonly lease: bigint } {
   target.allowOnly('lease', 'owner', 'namespace');
   const lease = target.lease();
   if (lease === undefined) throw new BadRequest('lease: required; pass the lease ID that was returned with the lock');
-  return { names: lockNames(target), lease };
+  return { name: lockName(target), lease };
 }
 
 function isOn(lease: bigint): (holder: GrantEntry) => boolean {
@@ -124,13 +120,6 @@ function notHeld(exchange: Exchange): void {
 function respondWithLock(exchange: Exchange, name: Buffer, lock: HeldLock): void {
   const { token, lease, ttl } = lock;
   replyWithJson(exchange, { name: name.toString(), token: Number(token), lease: leaseText(lease), ttl: Number(ttl) });
-}
-
-async function queuesOf(calls: Calls, { own, legacy }: Names): Promise<readonly GrantQueue[]> {
-  const unary = async (name: Buffer): Promise<readonly GrantQueue[]> =>
-    (await calls.unary(CoordinationDefinition, describe, GrantDescribeRequest.create({ name }))).queues;
-  const others = legacy === undefined ? [] : unary(legacy).catch(noneIfDenied);
-  return (await Promise.all([unary(own), others])).flat();
 }
 
 /** Renews a lease. Resolves with its remaining TTL in seconds, or with 0 if it has expired. */

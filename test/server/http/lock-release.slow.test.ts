@@ -83,7 +83,7 @@ describe('DELETE /locks/NAME with the lease that POST has created', () => {
     expect([(await member.http('/kv/key')).status, member.node.machine.leases.size]).toEqual([404, 0]);
   });
 
-  it('also does so if a member of 0.2.0 has served the POST', async () => {
+  it('also does so for a stored holder whose attempt ID has no prefix', async () => {
     const member = await serveMember();
     await member.leases.grant({ id: 7n, ttl: 60n });
     await member.grants.acquire(

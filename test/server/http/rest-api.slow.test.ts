@@ -410,15 +410,22 @@ describe('the REST API at /locks/{name}', () => {
     await client.close();
   });
 
-  it('honors, renews and releases a lock that was acquired under an older Quorate version', async () => {
+  it('honors, renews and releases a lock that a member of 0.10.0 has acquired under two names', async () => {
     const { id } = await member.leases.grant({ id: 0n, ttl: 60n });
-    await member.grants.acquire(acquire('former', id, { names: ['a'] }));
+    await member.grants.acquire(acquire('rest-1', id, { names: ['a', 'mutex/a'] }));
     const lease = id.toString(16);
     expect((await send('/locks/a', 'POST')).status).toBe(409);
     expect(await json('/locks/a')).toMatchObject({ holders: [{ lease }] });
     expect(await json(`/locks/a/renew?lease=${lease}`, 'PUT')).toMatchObject({ lease });
     expect((await send(`/locks/a?lease=${lease}`, 'DELETE')).status).toBe(204);
+    expect(member.node.machine.grants.queue('a')).toBeUndefined();
     expect((await send('/locks/a', 'POST')).status).toBe(200);
+  });
+
+  it('acquires one name, so the lock mutex/a does not block the lock a', async () => {
+    await acquireLock('/locks/mutex/a');
+    expect((await send('/locks/a', 'POST')).status).toBe(200);
+    expect(member.node.machine.grants.queue('a')).toBeUndefined();
   });
 
   it('returns 405 for a PUT without /renew', async () => {
