@@ -29,7 +29,7 @@ export function Charts({ sample }: { readonly sample: Sample }): JSX.Element {
       </div>
       <p class="muted">
         Chart times are in {zone}.
-        {sample.isPartial && ' Some data is missing: a member has restarted, is unreachable or runs an older release.'}
+        {sample.isPartial && ' Some data is missing: a member has restarted or is unreachable.'}
       </p>
     </>
   );

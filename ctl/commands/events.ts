@@ -12,7 +12,7 @@ export const events: Command = async ({ opts, cluster, output }) => {
   const sinceMs = Date.now() - (periodMs ?? Infinity);
   const { members } = await queryMembers(await cluster());
   if (members.every(({ report }) => report === undefined))
-    throw new Failure('failed', 'no member keeps events: the cluster runs etcd or an older release');
+    throw new Failure('failed', 'no member keeps events: the cluster runs etcd');
   for (const gap of eventGaps(members, sinceMs)) output.note(oneLine(gap));
   const upMs = members.reduce((max, { report }) => Math.max(max, report?.upMs ?? 0), 0);
   if (periodMs !== undefined && upMs < periodMs)

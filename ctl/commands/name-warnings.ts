@@ -1,6 +1,6 @@
 /**
- * Warns of a name that may select another lock than the user intends. The command keeps its meaning, because all
- * releases must acquire the same lock for it.
+ * Warns of a name that may select another lock than the user intends. The command keeps its meaning, because the name
+ * may be intended, and other clients may hold the lock under it.
  */
 import type { Admin } from '@quorate/client';
 import { shellWord } from '#common/format.js';

@@ -92,16 +92,11 @@ function separateFlags(words: readonly Buffer[]): {
     }
     const text = attached === undefined ? undefined : unquote(attached).toString();
     const takesValue = flagsWithValue.has(name);
-    const value = takesValue ? (text ?? remaining.next().value?.toString()) : switchFrom(text);
+    const value = takesValue ? (text ?? remaining.next().value?.toString()) : parseBoolean(text ?? 'true');
     if (value === undefined) throw usageError(`--${name} ${takesValue ? 'needs a value' : 'must be true or false'}`);
     flags.set(name, value);
   }
   return { plain, flags };
-}
-
-/** Parses a boolean flag. Scripts for Quorate 0.1.0 may spell true in ways that etcdctl rejects, such as `--prefix=yes`. */
-function switchFrom(text = 'true'): boolean | undefined {
-  return /^(y|yes|on)$/i.test(text) || parseBoolean(text);
 }
 
 function buildPut([key, value]: readonly Buffer[], opts: ParsedOptions): Op<unknown> {

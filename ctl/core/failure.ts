@@ -123,7 +123,7 @@ export function ignore(code: ErrorCode): (error: unknown) => undefined {
   };
 }
 
-/** A `catch` handler for calls to Quorate's own services, which etcd and older releases lack. */
+/** A `catch` handler for calls to Quorate's own services, which etcd lacks. */
 export const ignoreUnimplemented = ignore('UNIMPLEMENTED');
 
 export function messageOf(error: unknown): string {

@@ -1,4 +1,4 @@
-/** Chooses the member to back up. It relies only on etcd's API, so it also protects backups of older releases. */
+/** Chooses the member to back up. It relies only on etcd's API, so it also protects backups of etcd. */
 import type { Admin, MemberStatus } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { formatDuration } from '../core/duration.js';

@@ -42,15 +42,9 @@ export function mergeEvents(members: readonly Pick<MemberView, 'name' | 'events'
     bySubject.set(subject, earlier);
     const original = earlier.find((one) => isSame(one, event) && !one.members.includes(member));
     if (original === undefined) earlier.push(event);
-    else mergeInto(original, event);
+    else original.members.push(member);
     return original === undefined;
   });
-}
-
-function mergeInto(original: Merging, { members, logIndex, names, lock, client, user }: MergedEvent): void {
-  for (const member of members) original.members.push(member);
-  // Releases up to 0.2.0 send no log index, lock, client or user, so the record of a newer member supplies them.
-  if (original.logIndex === 0 && logIndex > 0) Object.assign(original, { logIndex, names, lock, client, user });
 }
 
 function subjectOf({ kind, text }: MergedEvent): string {
@@ -59,7 +53,7 @@ function subjectOf({ kind, text }: MergedEvent): string {
   return explanation === undefined ? text : (text.split(explanation)[0] ?? text);
 }
 
-/** Compares two events with the same kind and subject. Releases up to 0.2.0 send no log index. */
+/** Compares two events with the same kind and subject. An event that no log entry caused has the log index 0. */
 function isSame(first: MergedEvent, later: MergedEvent): boolean {
   const apartMs = later.wallTimeMs - first.wallTimeMs;
   const hasIndexes = first.logIndex > 0 && later.logIndex > 0;
@@ -68,9 +62,7 @@ function isSame(first: MergedEvent, later: MergedEvent): boolean {
   if (hasIndexes) return isSameEntry && first.names === later.names && Buffer.compare(first.lock, later.lock) === 0;
   // The text names the term, which has one leader. A member that restarts learns of that leader much later.
   if (first.kind === 'leader-known') return true;
-  // Older releases do not append the client or the user to the names.
-  const [one = '', other = ''] = [first, later].map(({ names }) => names.replace(/(^|, )(client|by) ".*/s, ''));
-  return apartMs <= SKEW_MS && one === other;
+  return apartMs <= SKEW_MS && first.names === later.names;
 }
 
 /** Returns the text of an event, with the names that the user may see. */
@@ -86,7 +78,7 @@ export function eventGaps(members: readonly MemberView[], sinceMs: number): read
   const absent = members
     .filter(({ report }) => report === undefined)
     .map((member) => {
-      const reason = isReachable(member) ? 'it runs etcd or an older release' : 'no response';
+      const reason = isReachable(member) ? 'it runs etcd' : 'no response';
       return `The events of ${member.name} are missing: ${reason}.`;
     });
   const cut = members

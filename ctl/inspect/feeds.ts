@@ -22,7 +22,7 @@ export interface FeedInfo {
   readonly cursor: number | undefined;
   /** The revisions of the whole store after the cursor, not counting the write of the cursor itself. */
   readonly lag: number | undefined;
-  /** How long changes have waited, if the feed is stalled. Members of older releases do not report this. */
+  /** How long changes have waited, if the feed is stalled. */
   readonly stalledMs: number | undefined;
   /** The holder of the feed's lock. Its name is the lock's metadata, which the SDK sets to the name of the client. */
   readonly consumer: { readonly name: string; readonly lease: string; readonly token: number } | undefined;

@@ -74,13 +74,9 @@ export async function listQueues(
   return { queues: queues.filter(isListed), member };
 }
 
-/** Reads the queues that the user may read, sorted by name. Members of older releases deny the request. */
-async function readPermittedQueues(admin: Admin, serializable: boolean): Promise<Grants> {
-  // Up to 0.5.0, `skipDenied` does not apply to the order by name. These orders return all held and awaited queues.
-  const held = await readAllPages(admin, { order: GrantOrder.OLDEST, serializable, skipDenied: true });
-  const awaited = await readAllPages(admin, { order: GrantOrder.MOST_AWAITED, serializable, skipDenied: true });
-  const byName = new Map([...held.queues, ...awaited.queues].map((one) => [one.fullName.toString('latin1'), one]));
-  return { queues: [...byName.values()].sort((a, b) => a.fullName.compare(b.fullName)), member: awaited.member };
+/** Reads the queues that the user may read, sorted by name. */
+function readPermittedQueues(admin: Admin, serializable: boolean): Promise<Grants> {
+  return readAllPages(admin, { name: ALL_NAMES.key, rangeEnd: ALL_NAMES.rangeEnd, serializable, skipDenied: true });
 }
 
 /** Reads the queues of a range of full names. The returned names are relative to `namespace`. */
@@ -94,7 +90,7 @@ async function readAllPages(admin: Admin, first: Partial<GrantDescribeRequest>, 
     const page = await readGrantPage(admin, request, namespace);
     for (const queue of page.queues) queues.push(queue);
     if (page.next === undefined) return { queues, member: page.member };
-    request = first.order === undefined ? { ...first, name: page.next } : { ...first, after: page.next };
+    request = { ...first, name: page.next };
   }
 }
 
@@ -112,12 +108,12 @@ export async function readGrantPage(
 
 /**
  * Reads the queues that have waiters, which are the only ones that can block or deadlock, and that the user may read.
- * It needs no leader. A member of an older release denies the request unless the user may read all locks.
+ * It needs no leader.
  */
 export async function readContendedQueues(admin: Admin): Promise<readonly Queue[]> {
   const request = { order: GrantOrder.MOST_AWAITED, serializable: true, skipDenied: true };
   const { queues, next } = await readGrantPage(admin, request);
-  // All queues are needed if there is a second page, which is also the case for older releases that ignore the order.
+  // This order can change between two pages, so a longer list is read in the order by name.
   const whole = next && (await readGrants(admin, ALL_NAMES, true).catch(ignore('PERMISSION_DENIED')));
   const all = whole?.queues ?? queues;
   return all

@@ -31,7 +31,7 @@ export interface JobInfo {
   readonly attempt: number | undefined;
   /** The revision at which the job entered its state. For an active job, this is the fencing token. */
   readonly token: number;
-  /** A lower bound of the time in this state. Undefined with a member of an older release. */
+  /** A lower bound of the time in this state. Undefined with etcd. */
   readonly ageMs: number | undefined;
   /** The lease of the consumer that runs the job, and the name of its client. */
   readonly lease: string | undefined;

@@ -1,5 +1,5 @@
 /**
- * Reads a key's history, including deletions, from a member's index. With etcd and older members, it watches the key from
+ * Reads a key's history, including deletions, from a member's index. With etcd, it watches the key from
  * the oldest revision, which replays the history of all keys.
  */
 import type { Admin, Stream } from '@quorate/client';

@@ -57,7 +57,7 @@ export async function listDir(
   return { children, next, revision: Number(answer.response.header?.revision ?? 0n), member: answer.endpoint };
 }
 
-/** Lists a directory with Range calls, which etcd and older members serve too. */
+/** Lists a directory with Range calls, which etcd serves too. */
 async function scanDir(
   { admin, namespace }: ClusterAccess,
   dir: Buffer,

@@ -43,7 +43,7 @@ export interface UsageOptions {
 export const USAGE_GROUPS_MAX = 1_000;
 const NO_SIZE: Size = { keys: 0, liveBytes: 0, historyVersions: 0, historyBytes: 0, bytes: 0 };
 
-/** Groups the keys that start with `prefix` by their next segments. Throws Failure for etcd and older members. */
+/** Groups the keys that start with `prefix` by their next segments. Throws Failure for etcd. */
 export async function readUsage(
   { admin, namespace }: Pick<ClusterAccess, 'admin' | 'namespace'>,
   prefix: Buffer,
@@ -57,9 +57,7 @@ export async function readUsage(
       .read(KeyspaceDefinition, 'usage', { ...request, fromKey })
       .catch(ignoreUnimplemented);
     if (answer === undefined) {
-      throw new Failure('failed', 'the member cannot measure prefixes: it is etcd, or a release before Quorate 0.3.0', {
-        hint: 'during an update, select an updated member with --endpoints',
-      });
+      throw new Failure('failed', 'the member cannot measure prefixes: it runs etcd');
     }
     const { response, endpoint: member } = answer;
     fromKey = response.nextKey;

@@ -104,7 +104,7 @@ export async function localReadNote(admin: Admin, member: string): Promise<strin
       seen.leader === undefined ? `, which has had no leader for ${formatDuration(seen.leaderSilenceMs)}` : '';
     return `from ${seen.name === '' ? member : seen.name}${age}`;
   } catch {
-    // The member's state is unknown, for example because etcd and older releases lack the Diagnosis service.
+    // The member's state is unknown, for example because etcd lacks the Diagnosis service.
     return `from ${member}, which may be stale`;
   }
 }

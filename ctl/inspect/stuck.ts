@@ -45,20 +45,15 @@ export function readStuckWork(admin: Admin, feed = '', options: Options = {}): P
   return read(admin, { feed: Buffer.from(feed) }, options);
 }
 
-/** Returns the elections of a namespace whose recent terms ended with an error. Older members report none. */
+/** Returns the elections of a namespace whose recent terms ended with an error. */
 export async function readFailingElections(admin: Admin, namespace = ''): Promise<readonly StuckWork[]> {
-  // An older member runs all its checks for this request, and limits how many of them run at a time.
   const report = await read(admin, { electionsOnly: true }, {}).catch(ignore('TOO_MANY_REQUESTS'));
-  return (report?.work ?? []).filter(
-    ({ code, fullName }) => code === 'election-failing' && fullName.indexOf(namespace) === 0,
-  );
+  return (report?.work ?? []).filter(({ fullName }) => fullName.indexOf(namespace) === 0);
 }
 
-/** Returns the problems that a member remembers of the work set with this full name. Older members report none. */
+/** Returns the problems that a member remembers of the work set with this full name. */
 export async function readRememberedProblems(admin: Admin, workSet: string): Promise<readonly StuckWork[]> {
-  // `electionsOnly` keeps a member of 0.9.0 from running all its checks.
-  const request = { workSet: Buffer.from(workSet), electionsOnly: true };
-  const report = await read(admin, request, {}).catch(ignore('TOO_MANY_REQUESTS'));
+  const report = await read(admin, { workSet: Buffer.from(workSet) }, {}).catch(ignore('TOO_MANY_REQUESTS'));
   return (report?.work ?? []).filter(({ code }) => code.startsWith('items-'));
 }
 
@@ -69,7 +64,7 @@ export function failuresText({ count, client, error }: StuckWork): string {
 
 async function read(admin: Admin, request: Partial<StuckRequest>, options: Options): Promise<StuckReport> {
   const answer = await admin.rpc.read(DiagnosisDefinition, 'stuck', request, options).catch(ignoreUnimplemented);
-  if (answer === undefined) return { work: [], gap: 'the check needs a member of release 0.3.0 or later' };
+  if (answer === undefined) return { work: [], gap: 'etcd has no such check' };
   const work = answer.response.work.map((one) => ({
     ...one,
     namespace: formatBytes(one.namespace),
@@ -85,7 +80,7 @@ async function read(admin: Admin, request: Partial<StuckRequest>, options: Optio
   return { work, gap: answer.response.more ? gap : undefined };
 }
 
-/** Returns a lower bound of the age of up to 1,000 revisions, or no ages from a member of an older release. */
+/** Returns a lower bound of the age of up to 1,000 revisions, or no ages from etcd. */
 export async function readRevisionAges(admin: Admin, revisions: readonly number[]): Promise<readonly number[]> {
   if (revisions.length === 0) return [];
   const request = { revisions: revisions.map(BigInt) };

@@ -155,6 +155,7 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
         diskFreeBytes: 1_000_000_000n,
         quotaBytes: 1_000_000n,
         quotaUsedBytes: 990_000n,
+        space: [{ resource: 'quota', usedRatio: 0.99, reclaimableRatio: 0 }],
         warnings: ['keys and history take 99 % of 1000000 bytes'],
       },
     },
@@ -162,13 +163,21 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
   }),
   'the quota of the member is full that has no space': three({
     b: {
-      look: { quotaBytes: 1_000_000n, quotaUsedBytes: 1_000_000n },
+      look: {
+        quotaBytes: 1_000_000n,
+        quotaUsedBytes: 1_000_000n,
+        space: [{ resource: 'quota', usedRatio: 1, reclaimableRatio: 0 }],
+      },
       status: { errors: ['memberID:11 alarm:NOSPACE '] },
     },
   }),
   'a full memory, one that fills, and a disk that does': three({
     a: {
       look: {
+        space: [
+          { resource: 'disk', usedRatio: 0.833, reclaimableRatio: 0 },
+          { resource: 'memory', usedRatio: 0.794, reclaimableRatio: 0 },
+        ],
         warnings: [
           '80000000 bytes of memory are taken, the limit is 125829120: see --max-old-space-size of Node.js',
           'the disk has 300000000 bytes left, and at 250000000 puts are refused',
@@ -177,11 +186,17 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
     },
     b: {
       look: {
+        space: [{ resource: 'memory', usedRatio: 1.002, reclaimableRatio: 0 }],
         warnings: ['100841688 bytes of memory are taken, the limit is 125829120: see --max-old-space-size of Node.js'],
       },
       status: { errors: ['memberID:11 alarm:NOSPACE '] },
     },
-    c: { look: { warnings: ['the disk takes only 7 more files, and puts are refused'] } },
+    c: {
+      look: {
+        space: [{ resource: 'disk', usedRatio: 1, reclaimableRatio: 0 }],
+        warnings: ['the disk takes only 7 more files, and puts are refused'],
+      },
+    },
   }),
   'history is compacted under pressure, keys fill one heap, and sessions pile up': three({
     a: {

@@ -50,8 +50,8 @@ export interface FakeMember {
   readonly isDown?: boolean;
   /** The member returns UNIMPLEMENTED for Quorate's own services. */
   readonly isEtcd?: boolean;
-  /** The member returns UNIMPLEMENTED for the check of stuck work, like release 0.2.0. */
-  readonly isOlder?: boolean;
+  /** The member fails the check of stuck work. */
+  readonly failsWorkCheck?: boolean;
   /** Simulates a load balancer: this server is not in the member list, but responds with the ID of a member. */
   readonly isBalancer?: boolean;
 }
@@ -131,8 +131,8 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
     }),
     events: own(() => ({ header, events: eventsOf(fake) })),
     stuck:
-      fake.isOlder === true
-        ? unknown
+      fake.failsWorkCheck === true
+        ? (((_call, done) => done({ code: codes.INTERNAL, details: 'the check failed' })) satisfies typeof unknown)
         : own(() => ({ work: (fake.stuck ?? []).map((one) => StuckWork.fromPartial(one)), more: false })),
     renewals: own(() => RenewalsResponse.fromPartial({ isLeader: fake.id === leader })),
   });

@@ -21,10 +21,10 @@ it.each(Object.entries(cases))('the findings have short headlines and name exist
   }
 });
 
-it('quoratectl doctor reports that it could not check work only if all members run an older release', async () => {
-  const older = { isOlder: true };
-  expect((await doctor(three({ a: older, b: older }))).findings).toEqual([]);
-  expect((await doctor(three({ a: older, b: older, c: older }))).findings).toMatchObject([
-    { level: 'hint', code: 'work-unchecked', what: expect.stringContaining('0.3.0') },
+it('quoratectl doctor reports that it could not check work only if the check fails on all members', async () => {
+  const failing = { failsWorkCheck: true };
+  expect((await doctor(three({ a: failing, b: failing }))).findings).toEqual([]);
+  expect((await doctor(three({ a: failing, b: failing, c: failing }))).findings).toMatchObject([
+    { level: 'hint', code: 'work-unchecked', what: expect.stringContaining('the check failed') },
   ]);
 });

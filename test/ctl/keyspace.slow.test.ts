@@ -34,7 +34,7 @@ async function outputOf(line: string): Promise<string> {
 const json = async (line: string, user?: string): Promise<unknown> =>
   JSON.parse((await ctl(`${line} -o json`, user)).output);
 
-/** Runs `work` against a member that lacks the Keyspace service, as release 0.2.0 does. */
+/** Runs `work` against a member that lacks the Keyspace service, as etcd does. */
 async function withoutKeyspace<Result>(work: () => Promise<Result>): Promise<Result> {
   const spies = (['children', 'usage', 'history', 'recipes'] as const).map((method) =>
     vi.spyOn(KeyspaceMember.prototype, method).mockRejectedValue(new QuorateError('UNIMPLEMENTED')),
@@ -101,7 +101,7 @@ describe('quoratectl du', () => {
 
   it('rejects a limit that is too high, and explains a member that cannot measure', async () => {
     expect((await ctl('du --limit 1001')).errors).toContain('--limit must be at most 1000, not 1001');
-    expect((await withoutKeyspace(() => ctl('du'))).errors).toContain('a release before Quorate 0.3.0');
+    expect((await withoutKeyspace(() => ctl('du'))).errors).toContain('cannot measure prefixes: it runs etcd');
   });
 
   it('is rejected by a member that runs too many scans', async () => {

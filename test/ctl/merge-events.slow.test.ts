@@ -60,28 +60,13 @@ describe('mergeEvents', () => {
     ]);
   });
 
-  it('matches the events of an older release by their time and names', () => {
-    const forced = (names: string, logIndex = 0): Given => [1, 'grant-forced', 'forced', { names, logIndex }];
-    const old = [forced('"y", token 2'), forced('"x", token 1, by "root"')];
-    expect(merged({ a: [forced('"x", token 1, client "w", by "root"', 5)], old })).toEqual([
-      '1 a,old: forced',
-      '1 old: forced',
+  it('matches events without a log entry by their time and names', () => {
+    const failing = (seconds: number, names: string): Given => [seconds, 'items-failing', 'failing', { names }];
+    expect(merged({ a: [failing(1, 'x')], b: [failing(2, 'y'), failing(3, 'x')], c: [failing(9, 'x')] })).toEqual([
+      '1 a,b: failing',
+      '2 b: failing',
+      '9 c: failing',
     ]);
-  });
-
-  it('keeps the lock, client and user of an event that a member of an older release observed first', () => {
-    const details = {
-      names: '"x", token 1, client "w"',
-      lock: Buffer.from('x'),
-      client: 'w',
-      user: 'root',
-      logIndex: 5,
-    };
-    const members = membersOf({
-      old: [[1, 'grant-forced', 'forced', { names: '"x", token 1' }]],
-      a: [[2, 'grant-forced', 'forced', details]],
-    });
-    expect(mergeEvents(members)).toMatchObject([{ ...details, wallTimeMs: 1_000, members: ['old', 'a'] }]);
   });
 
   it('lists one summary per period, although the counts of the members differ', () => {

@@ -1,4 +1,4 @@
-/** The cluster state that transcripts start from. The transcripts of earlier releases depend on it too. */
+/** The cluster state that transcripts start from. */
 import { once } from 'node:events';
 import { onTestFinished } from 'vitest';
 import { z } from 'zod';

@@ -38,8 +38,8 @@ it.each([
   expect(parse(`${line}\n\nget k\n`).conditions).toEqual([cmp(bytes('k')).value.equals(bytes(value))]);
 });
 
-it.each(['yes', 'Y', 'on'])('quoratectl txn reads --prefix=%s as true', (value) => {
-  expect(parse(`\nget k --prefix=${value}`).success).toMatchObject([get({ prefix: bytes('k') })]);
+it.each(['yes', 'Y', 'on'])('quoratectl txn rejects --prefix=%s, as etcdctl does', (value) => {
+  expect(() => parse(`\nget k --prefix=${value}`)).toThrow('--prefix must be true or false');
 });
 
 it('quoratectl txn parses --count-only, which etcdctl 3.4 lacks', () => {

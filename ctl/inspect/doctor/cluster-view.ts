@@ -12,7 +12,7 @@ export interface MemberView {
   readonly name: string;
   readonly address: string;
   readonly isLearner: boolean;
-  /** Undefined if the member is unreachable, or runs etcd or an older release. */
+  /** Undefined if the member is unreachable or runs etcd. */
   readonly report: MemberReport | undefined;
   readonly status: MemberStatus | undefined;
   readonly events: readonly ClusterEvent[];

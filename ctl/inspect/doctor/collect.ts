@@ -36,8 +36,8 @@ export async function collectClusterView(
 }
 
 /**
- * Queries the leader, whose report the alerts use, or else the member with the newest state. During an update, it tries
- * the others until one has the check.
+ * Queries the leader, whose report the alerts use, or else the member with the newest state. If the check fails there,
+ * it tries the other members.
  */
 async function stuckWork(
   { admin, target }: ClusterAccess,

@@ -12,7 +12,7 @@ export function quoted(item: FindingItem): FindingItem {
   return { ...item, name: JSON.stringify(item.name) };
 }
 
-/** Returns `title` and the names of the first items of `count`. Members up to 0.9.0 name none. */
+/** Returns `title` and the names of the first items of `count`. */
 export function listOf(title: string, items: readonly FindingItem[], count = items.length, max = NAMED_MAX): string {
   if (items.length === 0) return '';
   const names = items.slice(0, max).map(({ name }) => name);

@@ -13,7 +13,7 @@ const MEMORY_PART = 0.15;
 /** An owner with this part of the memory cannot use the reserve: 1/32 of the heap limit. */
 const LARGE_OWNER_PART = 0.039;
 export const UNNAMED_NOTE =
-  '`unnamed` can be several applications: all etcd clients, and all leases from 0.3.0 or older';
+  '`unnamed` can be several applications: all clients that send no name, such as those of etcd';
 const ON_LEASES = /^(leases|locks)/;
 const EXPIRING = 'expiring locks';
 const EXPIRING_ADVICE =

@@ -214,7 +214,7 @@ function undialable(members: readonly MemberView[]): Finding | undefined {
   const list = relayed.map(({ name, address, problem }) => `${name} at ${address} (${problem})`).join('; ');
   const by = [...new Set(relayed.map((member) => member.by))].join(', ');
   const bare = relayed.filter(({ report }) => report === undefined).map(({ name }) => name);
-  const gaps = bare.length === 0 ? '' : `, without details for ${bare.join(', ')}: older releases cannot relay them`;
+  const gaps = bare.length === 0 ? '' : `, without details for ${bare.join(', ')}`;
   return {
     level: 'hint',
     code: UNDIALABLE,

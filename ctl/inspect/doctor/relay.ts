@@ -8,7 +8,7 @@ import { type ClusterView, isReachable, type MemberView } from './cluster-view.j
 import { localEvents, localReport } from './member-clock.js';
 
 export const EVENTS_MAX = 500;
-/** Several members are queried, because one may be partitioned from the others or run an older release. */
+/** Several members are queried, because one may be partitioned from the others. */
 const RELAYS_MAX = 3;
 /** Extra time for the member to wait for its peers. */
 const PEER_WAIT_MS = 1_500;
@@ -90,7 +90,7 @@ async function collectThrough(admin: Admin, relay: MemberView, timeoutMs: number
     });
 }
 
-/** An older release cannot collect reports, but its own report shows which peers are running. */
+/** Returns the running peers according to a member's own report, for a member that failed to collect their reports. */
 function connectedPeers(report: MemberReport | undefined): readonly Relayed[] {
   if (report === undefined) return [];
   return report.peers

@@ -60,7 +60,7 @@ function clocks(members: readonly MemberView[]): Finding | undefined {
     subjects: memberSubjects(last.name, first.name),
     what: `the clock of ${last.name} is at least ${formatDuration(apartMs)} ahead of the clock of ${first.name}`,
     effect:
-      'rate limits, job delays and schedules are only right while a majority of the clocks is, and no member runs 0.2 or older; locks and leases are not affected',
+      'rate limits, job delays and schedules are only right while a majority of the clocks is; locks and leases are not affected',
     advice: 'synchronize both clocks with NTP',
   };
 }

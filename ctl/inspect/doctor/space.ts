@@ -8,9 +8,6 @@ import { FULL_SHARE, leakFindings, memoryFillers } from './leaks.js';
 
 type Report = NonNullable<MemberView['report']>;
 
-/** Releases up to 0.2.0 raise the alarm at this fraction of the heap limit, or earlier. */
-const HEAP_FULL = 0.8;
-
 const STORE: Subject = { kind: 'store', name: '' };
 
 const SPACE_ADVICE =
@@ -80,8 +77,7 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
 
 function space({ name, report }: MemberView): readonly Finding[] {
   if (report === undefined) return [];
-  const uses = report.space.length > 0 ? report.space : usesOfOldRelease(report);
-  const found = uses
+  const found = report.space
     .filter(({ usedRatio, reclaimableRatio }) => usedRatio - reclaimableRatio >= FULL_SHARE || usedRatio >= 1)
     .map(({ resource, usedRatio }) => ({ resource, state: useText(resource, usedRatio, report) }));
   // A disk that other programs fill is worth a warning long before the member needs its free space.
@@ -97,17 +93,6 @@ function space({ name, report }: MemberView): readonly Finding[] {
     effect: 'when it is full, the cluster refuses puts',
     advice: spaceAdvice(report, resource),
   }));
-}
-
-/** Releases up to 0.2.0 report their memory and disk only in warnings. */
-function usesOfOldRelease(report: Report): Report['space'] {
-  const { heapBytes = 0, heapLimitBytes = 1 } = parseFinding('low-memory', ...report.warnings) ?? {};
-  const { freeBytes = 1, neededBytes = 0 } = parseFinding('low-disk', ...report.warnings) ?? {};
-  return Object.entries({
-    quota: report.quotaBytes === 0 ? 0 : report.quotaUsedBytes / report.quotaBytes,
-    disk: parseFinding('low-inodes', ...report.warnings) ? 1 : neededBytes / Math.max(freeBytes, 1),
-    memory: heapBytes / heapLimitBytes / HEAP_FULL,
-  }).map(([resource, usedRatio]) => ({ resource, usedRatio, reclaimableRatio: 0 }));
 }
 
 function useText(resource: string, usedRatio: number, report: Report): string {
@@ -127,7 +112,7 @@ function useText(resource: string, usedRatio: number, report: Report): string {
 
 /** Returns the effective and the configured retention, or undefined if no member reports them. */
 function retentionOf(members: readonly MemberView[]): Pick<Report, 'historyMs' | 'retentionMs'> | undefined {
-  const reports = members.flatMap(({ report }) => (report === undefined || report.space.length === 0 ? [] : [report]));
+  const reports = members.flatMap(({ report }) => report ?? []);
   const most = (figure: 'historyMs' | 'retentionMs'): number => Math.max(...reports.map((report) => report[figure]));
   return reports.length === 0 ? undefined : { historyMs: most('historyMs'), retentionMs: most('retentionMs') };
 }
@@ -155,7 +140,7 @@ function shortHistory(members: readonly MemberView[]): Finding | undefined {
   };
 }
 
-/** Releases up to 0.3.0 report their sessions without owners. */
+/** Reports the use of sessions without an owner, for members whose reports yield no finding about a leak. */
 function manySessions(members: readonly MemberView[]): Finding | undefined {
   const used = Math.max(...members.map(({ report }) => report?.sessionsUsedRatio ?? 0));
   if (used < FULL_SHARE) return undefined;
@@ -165,6 +150,6 @@ function manySessions(members: readonly MemberView[]): Finding | undefined {
     headline: `${Math.floor(used * 100)} % of the client sessions are in use`,
     what: `${Math.floor(used * 100)} % of the possible client sessions are in use`,
     effect: 'at 100 %, new clients cannot connect',
-    advice: 'close or reuse clients, and upgrade all members: older releases keep a closed session for 5 minutes',
+    advice: 'close or reuse clients',
   };
 }
