@@ -15,8 +15,8 @@ export interface ClientEvent {
   /** True for the reply to a put, a delete, or a transaction whose conditions held. */
   readonly isWritten?: boolean;
   /**
-   * True if `once` has a request less here than in 0.3.0: the read after a grant, or the release after a transaction. Its
-   * number stays unused, so that the later faults of a recorded replay hit the same events.
+   * True if `once` saves a request here: the read after a grant, or the release after a transaction. The number of that
+   * request stays unused, because recorded replays refer to the later events by their numbers.
    */
   readonly savesRequest?: boolean;
   /** The longest TTL of the leases that a request creates. */
@@ -124,7 +124,7 @@ export class SessionEvents {
     const subject = REQUEST_NAMES[first as RequestCase];
     const isLockStep = first === 'leaseGrant' || first === 'grantAcquire';
     if (subject !== undefined) this.#listener({ event, subject, isLockStep, ...details });
-    // A lock request that travels with its lease grant is an event of its own, as in the replays of earlier releases.
+    // A lock request that travels with its lease grant is an event of its own, because recorded replays count it.
     if (cases.includes('leaseGrant') && cases.lastIndexOf('grantAcquire') > cases.indexOf('leaseGrant'))
       this.#report(event, ['grantAcquire'], {});
   }

@@ -153,7 +153,7 @@ describe('a fault at an event', () => {
     ['reply', 5, 'the cluster has executed a transaction of a'],
     ['reply', 7, 'the cluster has executed a put of a'],
   ] as const)(
-    'hits the same event as in release 0.3.0, which sent more requests: %s %i',
+    'keeps the numbers of the events of once, to which recorded replays refer: %s %i',
     async (event, count, line) => {
       const { lines } = await replayed([fault('killClient', event, count)], (cluster) => {
         cluster.spawn('a', (client) => client.once('k', () => 1).then(() => client.kv.put('x', '')));

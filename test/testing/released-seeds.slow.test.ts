@@ -6,7 +6,7 @@ import { failureOf } from './instance-fixture.js';
 
 const [retriedPayment] = createRequire(import.meta.url)('./failover-services.cjs')(sdk);
 
-it('explore finds a bug after a timeout with the same seed and fault as release 0.6.0', async () => {
+it('explore finds a bug after a timeout with the recorded seed and fault', async () => {
   const options = { seeds: 20, virtualGlobals: true };
   const { seed, faults } = await failureOf(options, (cluster) => retriedPayment.scenario(cluster, false));
   const at = { client: 'shop', event: 'reply', count: 2 };

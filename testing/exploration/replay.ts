@@ -53,27 +53,15 @@ export function replayPlan(faults: readonly ReplayedFault[]): FaultPlan {
 
 /** Returns the plan of a test's own `replay`, which also compares the steps with their recorded names. */
 export function verifiedReplayPlan(faults: readonly PlannedFault[]): FaultPlan {
-  let hasWarned = false;
   return (injector) => {
     const { atStep, atEvent } = replayPlan(faults)(injector);
-    const clientsWithCallbacks = new Set<string>();
     const verify = (reached: ClientStep): void => {
       const { client, count, place } = reached;
-      for (const { kind, stepName } of faults.filter(({ targets, step }) => targets[0] === client && step === count)) {
+      for (const { stepName } of faults.filter(({ targets, step }) => targets[0] === client && step === count)) {
         const [subject, name] = [`step ${count} of ${JSON.stringify(client)}`, nameOf(reached)];
         if (stepName !== undefined && stepName !== name)
           injector.cluster.warnings.staleReplay(`${subject} was "${stepName}", and is now "${name}" at ${place.text}`);
-        const mayBeOld = stepName === undefined && (kind === 'pauseClient' || kind === 'killClient');
-        if (!mayBeOld || !clientsWithCallbacks.has(client) || hasWarned) continue;
-        hasWarned = true;
-        // The replay may be correct, so this warning stays out of the report, on which tests assert.
-        process.emitWarning(
-          `explore: ${subject} follows a tracked callback, so its number may have changed since release 0.4.0. If the ` +
-            `fault of replay belongs at ${place.text}, add stepName: '${name}' to it`,
-          'QuorateWarning',
-        );
       }
-      if (reached.hasCallback === true) clientsWithCallbacks.add(client);
       atStep?.(reached);
     };
     return { atEvent, atStep: atStep && verify };

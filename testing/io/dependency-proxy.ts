@@ -169,11 +169,7 @@ export class DependencyProxies {
     // How a call with another kind of function reports a failure is unknown.
     const canFail = callback !== undefined || !hasCallback;
     const isNested = this.#depth > 0;
-    const step = steps?.callStep(
-      { mayBeSynchronous: true, canFail, isNested, method: name, hasCallback },
-      builtAt,
-      args,
-    );
+    const step = steps?.callStep({ mayBeSynchronous: true, canFail, isNested, method: name }, builtAt, args);
     if (step !== undefined && !isNested) steps?.isInterruptedAt(step);
     if (steps?.takeFailure() === true) {
       this.#calls.abort(self);

@@ -21,8 +21,6 @@ export interface Step {
   readonly mayBeSynchronous?: boolean;
   /** The wrapped method of a call or a result. */
   readonly method?: string;
-  /** True for a call to which the application has passed a function. */
-  readonly hasCallback?: boolean;
   /** False for a call that cannot fail before it starts. */
   readonly canFail?: boolean;
   /** True for a call in a callback that must return to its dependency. It is no step of its own, but has a result. */
@@ -81,7 +79,7 @@ export class ProcessSteps {
 
   /** Returns the step of a call that the application is making, or has prepared at `place`. */
   callStep(
-    facts: Pick<Step, 'mayBeSynchronous' | 'canFail' | 'isNested' | 'method' | 'hasCallback'>,
+    facts: Pick<Step, 'mayBeSynchronous' | 'canFail' | 'isNested' | 'method'>,
     place: Place = currentPlace(),
     args: readonly unknown[] = [],
   ): Step {
