@@ -100,8 +100,7 @@ async function runImport(
       revision = backupRevision(backup);
       // Queues and partitions use revisions as fencing tokens, so data of Quorate keeps the default of a restore.
       const isFromEtcd = ownRecords(backup).next().done === true;
-      const bumpRevision =
-        args.bumpRevision ?? (isFromEtcd && config.smallRevisions !== true ? REVISION_MARGIN : undefined);
+      const bumpRevision = args.bumpRevision ?? (isFromEtcd && !config.smallRevisions ? REVISION_MARGIN : undefined);
       const status = source && (await sourceStatus(source));
       if (status !== undefined)
         refuseReuse(

@@ -5,13 +5,6 @@ export { type ExitReason, FatalError } from './host/exit-codes.js';
 export type { Clock, Timer } from './lib/clock.js';
 export type { Logger } from './lib/logger.js';
 export { TestClock } from './testing/test-clock.js';
-export type {
-  ClientDoor,
-  InProcessTransport,
-  LocalStatus,
-  LocalStream,
-  LocalStreamHandler,
-} from './rpc/call/in-process.js';
-export type { SessionExchange, SessionSink, SessionSource } from './rpc/session/session-port.js';
+export type { InProcessTransport } from './rpc/call/in-process.js';
 export type { RunningServer } from './host/running-server.js';
 export { type MemoryServer, startServer } from './server.js';

@@ -68,7 +68,6 @@ const bootstrapOptions = {
 };
 
 const bootstrapSize = integer(1, 9);
-const bootstrapStart = integer(0, 9_990);
 
 const statefulSetOptions = {
   'peer-service': matching(/^([a-zA-Z0-9._-]{1,200})?$/, 'the name of a service')
@@ -77,7 +76,7 @@ const statefulSetOptions = {
   'bootstrap-size': bootstrapSize
     .prefault(3)
     .describe('With --peer-service: number of pods that bootstrap the cluster. Later pods join it'),
-  'bootstrap-start': bootstrapStart
+  'bootstrap-start': integer(0, 9_990)
     .prefault(0)
     .describe('With --peer-service: ordinal of the first pod (ordinals.start)'),
   'advertise-client-domain': matching(/^(?=.{0,200}$)([\w-]{1,63}(\.[\w-]{1,63})*)?$/, 'a DNS domain')
@@ -227,15 +226,7 @@ const monitoringOptions = {
 const deprecatedOptions = {
   /** @deprecated Use `bootstrap-size`. */
   'founding-size': bootstrapSize.optional().describe('Deprecated alias of --bootstrap-size'),
-  /** @deprecated Use `bootstrap-start`. */
-  'founding-start': bootstrapStart.optional().describe('Deprecated alias of --bootstrap-start'),
 };
-
-/** Pairs of a deprecated option and the option that replaces it. */
-export const optionAliases: readonly (readonly [alias: OptionName, name: OptionName])[] = [
-  ['founding-size', 'bootstrap-size'],
-  ['founding-start', 'bootstrap-start'],
-];
 
 /** The options by topic, in the order of `--help`. The keys are the headings. */
 export const optionTopics: Readonly<Record<string, Readonly<Record<string, z.ZodType>>>> = {

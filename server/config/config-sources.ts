@@ -194,7 +194,7 @@ function readFile(path: string, into: Collection): void {
   }
 }
 
-/** Warns of a mapping that is no section of options. It is not an error, because earlier releases started with it. */
+/** Warns of a mapping that is no section of options. */
 function mappingWarnings({ key, place, isPlaceholder }: MappingEntry): string[] {
   const ignored = `${place}: ${key || 'the file'} is ignored, because its value is`;
   if (isPlaceholder) return [`${ignored} a template placeholder: render the file`];

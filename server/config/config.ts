@@ -8,15 +8,8 @@ import type { z } from 'zod';
 import type { TokenKind } from './auth-token.js';
 import { type BitnamiPassword, bitnamiPassword } from './bitnami-password.js';
 import { clusterIdOf, memberIdOf } from './cluster-ids.js';
-import {
-  isOptionName,
-  optionAliases,
-  optionNames,
-  optionsSchema,
-  type OptionName,
-  type OptionValues,
-} from './config-options.js';
-import { collectGiven, type Environment, type GivenValue, type Settings } from './config-sources.js';
+import { isOptionName, optionNames, optionsSchema, type OptionName, type OptionValues } from './config-options.js';
+import { collectGiven, type Environment, type GivenValue } from './config-sources.js';
 import { type Purpose, withEtcdEnvironment } from './etcd-environment.js';
 import type { Retention } from '../member/maintenance/auto-compaction.js';
 import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
@@ -30,16 +23,23 @@ import type { TlsSettings } from '../tls/tls-settings.js';
 import {
   tlsProblems,
   clientTlsOptions,
-  unusedDialProblems,
   unusedTlsWarnings,
   peerTlsOptions,
   type Problem,
   tlsSettings,
 } from './tls-options.js';
 
+/** The brand of ServerConfig. Without it, the published type would be empty, and would accept any object. */
+const VALIDATED: unique symbol = Symbol('validated');
+
+/** A member's validated configuration. It is opaque: build it with `createConfig`, and pass it to `startServer`. */
+export interface ServerConfig {
+  readonly [VALIDATED]: true;
+}
+
 /**
- * A member's validated configuration. Build it with `createConfig`. Most fields mirror the flag of the same name.
- * Lists are non-empty unless their comment says otherwise.
+ * Most fields mirror the flag of the same name. Lists are non-empty unless their comment says otherwise.
+ * @internal
  */
 export interface ServerConfig {
   readonly name: string;
@@ -51,12 +51,12 @@ export interface ServerConfig {
   readonly listenClientHttpUrls?: readonly EndpointUrl[];
   /** If empty, the member advertises its listen URLs with the ports that it actually bound. */
   readonly advertiseClientUrls: readonly EndpointUrl[];
-  readonly advertiseClientDomain?: string;
+  readonly advertiseClientDomain: string;
   /**
    * The advertised client URLs without `advertiseClientDomain`, for a certificate that lacks the qualified name. Empty
    * unless `advertiseClientUrls` were derived from that domain.
    */
-  readonly shortClientUrls?: readonly EndpointUrl[];
+  readonly shortClientUrls: readonly EndpointUrl[];
   /** Origins allowed to send CORS requests to the client port. May be empty; `*` allows all. */
   readonly corsOrigins: readonly string[];
   /** Additional host names accepted in the HTTP Host header. May be empty; `*` allows all. */
@@ -79,7 +79,7 @@ export interface ServerConfig {
   /** Whether the member leaves the cluster when a StatefulSet scale-down removes its pod. It rejoins on scale-up. */
   readonly leavesOnScaleDown: boolean;
   /** Keeps revisions at 14 digits after a restore, and after a bootstrap with `joinsByItself` if all members set it. */
-  readonly smallRevisions?: boolean;
+  readonly smallRevisions: boolean;
   /**
    * Peer URLs of the StatefulSet pods numbered after the initial members. May be empty. An initial member checks them
    * before it bootstraps, because they may still run the cluster after all initial members lost their data.
@@ -98,36 +98,35 @@ export interface ServerConfig {
   readonly electionTimeoutMs: number;
   readonly snapshotCount: number;
   readonly snapshotCatchupEntries: number;
-  /** Default: 1. */
-  readonly maxLearners?: number;
-  /** Per client connection. Absent or 0 means the largest value, 16,384. */
-  readonly maxConcurrentStreams?: number;
+  readonly maxLearners: number;
+  /** Per client connection. 0 means the largest value, 16,384. */
+  readonly maxConcurrentStreams: number;
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
   /** Without this file or `readInitialRootPassword`, a new cluster starts with authentication disabled. */
-  readonly initialRootPasswordFile?: string;
+  readonly initialRootPasswordFile: string;
   /** Set by ETCD_ROOT_PASSWORD or its _FILE form. It is a function, so that a printed configuration has no password. */
   readonly readInitialRootPassword?: (() => string) | undefined;
   readonly authToken: TokenKind;
   /** Time after which an unused auth token of the `simple` (non-JWT) kind expires. */
   readonly authTokenTtlMs: number;
   readonly keptHistory: Retention;
-  /** Whether the oldest history is compacted before it would raise the NOSPACE alarm. Absent means true. */
-  readonly pressureCompaction?: boolean;
+  /** Whether the oldest history is compacted before it would raise the NOSPACE alarm. */
+  readonly pressureCompaction: boolean;
   /** 0 means no quota. */
   readonly quotaBackendBytes: number;
   /** `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
   readonly storageEngine: 'auto' | 'rocksdb' | 'classic-level';
-  /** The gRPC server that handles client and peer calls. Absent means `builtin`; `grpc-js` is `@grpc/grpc-js`. */
-  readonly grpcServer?: 'builtin' | 'grpc-js';
-  /** Whether the web console is served, and who may use its actions. Absent means `auto`. */
-  readonly console?: 'auto' | 'off' | 'read-only' | 'on';
+  /** The gRPC server that handles client and peer calls. `grpc-js` is `@grpc/grpc-js`. */
+  readonly grpcServer: 'builtin' | 'grpc-js';
+  /** Whether the web console is served, and who may use its actions. */
+  readonly console: 'auto' | 'off' | 'read-only' | 'on';
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
   /** Like `logLevel` and `logOutputs`, it applies to the `quorate` command. `startServer` takes a logger instead. */
-  readonly logFormat?: 'auto' | 'json' | 'console';
-  /** `stderr`, `stdout` or file paths. Absent or empty means `stderr`. */
-  readonly logOutputs?: readonly string[];
+  readonly logFormat: 'auto' | 'json' | 'console';
+  /** `stderr`, `stdout` or file paths. Empty means `stderr`. */
+  readonly logOutputs: readonly string[];
   readonly enableReflection: boolean;
   readonly checkInvariants: boolean;
 }
@@ -177,9 +176,7 @@ export function loadConfig(
 ): LoadedConfig {
   const given = collectGiven(args, environment);
   if (given.action !== 'run') return { action: given.action };
-  const merged = withEtcdEnvironment(given, purpose);
-  const { problems, refusals, isLogSetByEtcd } = merged;
-  const { values, warnings } = purpose === 'serve' ? withoutUnusedDialFiles(merged) : merged;
+  const { values, problems, refusals, warnings, isLogSetByEtcd } = withEtcdEnvironment(given, purpose);
   const config = configFrom(values, [...refusals, ...problems], purpose);
   const password = purpose === 'serve' ? rootPasswordOf(config, environment) : { warnings: [] };
   const inputWarnings = [...warnings, ...dataDirWarnings(config)];
@@ -197,28 +194,13 @@ export function loadConfig(
   };
 }
 
-/** Earlier releases ignored Bitnami's variables, so an unusable password stops only a member that may bootstrap. */
+/** Only a new cluster needs Bitnami's password, so an unusable password stops only a member that may bootstrap. */
 function rootPasswordOf(config: ServerConfig, environment: Environment): BitnamiPassword {
   const password = bitnamiPassword(environment, config.initialRootPasswordFile);
   const { problem, warnings } = password;
   if (problem === undefined) return password;
   if (config.initialClusterState === 'new' && !holdsMember(config.dataDir)) throw new ConfigError([problem]);
   return { ...password, warnings: [...warnings, `${problem}. Only a new cluster needs this password`] };
-}
-
-/** Drops an unusable peer client certificate that no peer URL needs, because earlier releases ignored its flags. */
-function withoutUnusedDialFiles(settings: Settings): Pick<Settings, 'values' | 'warnings'> {
-  const given = [...settings.values];
-  const others = given.filter(([name]) => name !== 'peer-client-cert-file' && name !== 'peer-client-key-file');
-  const parsed = others.length < given.length ? parseValues(settings.values).data : undefined;
-  const [problem] = parsed === undefined ? [] : unusedDialProblems(withPeerService(withAliases(parsed)));
-  if (problem === undefined) return settings;
-  const warning = `the peer client certificate is unusable, and ignored because no peer URL uses TLS: ${problem.join(': ')}`;
-  return { values: new Map(others), warnings: [...settings.warnings, warning] };
-}
-
-function parseValues(given: ReadonlyMap<OptionName, GivenValue>) {
-  return optionsSchema.safeParse(Object.fromEntries([...given].map(([name, { value }]) => [name, value])));
 }
 
 /**
@@ -250,17 +232,18 @@ function configFrom(
   earlier: readonly string[],
   purpose: Purpose,
 ): ServerConfig {
-  const parsed = parseValues(given);
+  const parsed = optionsSchema.safeParse(Object.fromEntries([...given].map(([name, { value }]) => [name, value])));
   // Constraints between options are checked only when every single value is valid.
   if (!parsed.success)
     throw new ConfigError([...earlier, ...parsed.error.issues.map((issue) => formatIssue(issue, given))]);
-  const values = withPeerService(withAliases(parsed.data));
-  const broken = [...conflictingAliases(parsed.data, given), ...constraintProblems(values, purpose)].map(
+  const values = withPeerService(withAlias(parsed.data));
+  const broken = [...conflictingAlias(parsed.data, given), ...constraintProblems(values, purpose)].map(
     ([name, text]) => `${given.get(name)?.source ?? name}: ${text}`,
   );
   throwIfAny([...earlier, ...broken]);
   const initialCluster = initialMembers(values);
   return {
+    [VALIDATED]: true,
     name: values.name,
     dataDir: values['data-dir'],
     memberId: memberIdOf(sortedUrls(advertisedPeerUrls(values)), values['initial-cluster-token']),
@@ -316,19 +299,18 @@ function configFrom(
   };
 }
 
-/** Copies the value of each deprecated alias that was given to the option that replaces it. */
-function withAliases(values: OptionValues): OptionValues {
-  const replaced = optionAliases.map(([alias, name]) => [name, values[alias] ?? values[name]] as const);
-  return { ...values, ...Object.fromEntries(replaced) };
+/** Applies `founding-size`, the deprecated alias of `bootstrap-size`. */
+function withAlias(values: OptionValues): OptionValues {
+  return { ...values, 'bootstrap-size': values['founding-size'] ?? values['bootstrap-size'] };
 }
 
-function conflictingAliases(values: OptionValues, given: ReadonlyMap<OptionName, GivenValue>): Problem[] {
-  return optionAliases.flatMap(([alias, name]): Problem[] => {
-    const source = given.get(name)?.source;
-    if (source === undefined || !given.has(alias) || values[alias] === values[name]) return [];
-    const conflict = `${shown(values[alias])} conflicts with ${source}, which is ${shown(values[name])}`;
-    return [[alias, `${conflict}: remove the deprecated ${alias}`]];
-  });
+function conflictingAlias(values: OptionValues, given: ReadonlyMap<OptionName, GivenValue>): Problem[] {
+  const { 'founding-size': alias, 'bootstrap-size': size } = values;
+  const source = given.get('bootstrap-size')?.source;
+  if (source === undefined || alias === undefined || alias === size) return [];
+  return [
+    ['founding-size', `${alias} conflicts with ${source}, which is ${size}: remove the deprecated founding-size`],
+  ];
 }
 
 function keptHistory(values: OptionValues): Retention {

@@ -11,18 +11,7 @@ const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies rea
 /** An option must have the `typeof` of its default value. The options listed here also accept the given second type. */
 const otherKinds: Readonly<Record<string, string>> = {
   authToken: 'object',
-  grpcServer: 'undefined',
-  console: 'undefined',
-  advertiseClientDomain: 'undefined',
-  shortClientUrls: 'undefined',
-  listenClientHttpUrls: 'undefined',
-  smallRevisions: 'undefined',
   confirmCluster: 'bigint',
-  maxLearners: 'undefined',
-  maxConcurrentStreams: 'undefined',
-  logFormat: 'undefined',
-  logOutputs: 'undefined',
-  initialRootPasswordFile: 'undefined',
   readInitialRootPassword: 'function',
 } satisfies Partial<Record<keyof ServerConfig, string>>;
 

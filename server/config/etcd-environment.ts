@@ -1,7 +1,6 @@
 /**
- * Decides which settings from ETCD_* variables and ETCD_CONFIG_FILE apply. Earlier releases ignored them, so a member
- * may have run for a long time with values that it never used. An upgrade must not move that member to another data
- * directory or cluster.
+ * Decides which settings from ETCD_* variables and ETCD_CONFIG_FILE apply. They may be left over from etcd or meant
+ * for another program, so they must not move an existing member to another data directory or cluster.
  */
 import { accessSync, constants, existsSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';

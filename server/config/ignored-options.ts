@@ -76,7 +76,7 @@ export const harmlessOptions: readonly IgnoredOptions[] = [
 
 /**
  * Options that can affect safety, security or reachability, so their warning includes `behavior`. They are not refused,
- * because earlier releases started with them.
+ * so that a valid configuration of etcd starts a member.
  */
 export const consequentialOptions: readonly IgnoredOptions[] = [
   { flags: 'wal-dir', behavior: 'The Raft log is in --data-dir, which needs the space and the fast disk' },

@@ -82,17 +82,6 @@ export function tlsProblems(values: OptionValues): Problem[] {
   ];
 }
 
-/** Returns the problems of the peer client certificate if no peer URL uses TLS. */
-export function unusedDialProblems(values: OptionValues): Problem[] {
-  const urls = [
-    ...values['listen-peer-urls'],
-    ...values['initial-advertise-peer-urls'],
-    ...values['initial-cluster'].map(({ endpoint }) => endpoint),
-  ];
-  if (urls.some(isSecure)) return [];
-  return dialProblems(values).filter(([name]) => name === dialOptions.certFile || name === dialOptions.keyFile);
-}
-
 function dialProblems(values: OptionValues): Problem[] {
   const unpaired = unpairedFiles(values, dialOptions);
   const settings = dialSettings(tlsSettings(values, peerTlsOptions));

@@ -1,4 +1,4 @@
-/** Unknown options of `createConfig` and `startServer`. The first release ignored them, so they only cause warnings. */
+/** Warns of unknown options of `createConfig` and `startServer`, and rejects a misspelled data directory. */
 import leven from 'leven';
 import { suggestion } from './nearest-name.js';
 

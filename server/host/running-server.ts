@@ -10,7 +10,7 @@ export interface RunningServer {
   readonly peerUrls: readonly string[];
   /** The URLs of `--listen-metrics-urls`, which serve only health probes and metrics. May be empty. */
   readonly metricsUrls: readonly string[];
-  /** Opens session streams (exactly-once writes) in this process, without gRPC. */
+  /** @internal Opens session streams (exactly-once writes) in this process, without gRPC. */
   readonly sessions: SessionSource;
   /** Calls any client service of the member in this process, without a socket. `connect(server)` uses it. */
   readonly inProcess: InProcessTransport;

@@ -14,7 +14,10 @@ import type { MessageStream, ServeStream, StreamReader } from './message-stream.
 import { MethodRegistry } from './registry.js';
 import type { CallInfo, UnaryCall } from './unary-call.js';
 
-/** The final status of an in-process call. */
+/**
+ * The final status of an in-process call.
+ * @inline
+ */
 export interface LocalStatus {
   /** The name of the gRPC status code, such as `OK` or `UNAVAILABLE`. */
   readonly name: keyof typeof status;
@@ -28,7 +31,10 @@ export interface LocalStatus {
   readonly quorateDetail?: string | undefined;
 }
 
-/** Receives the responses of an in-process stream. */
+/**
+ * Receives the responses of an in-process stream.
+ * @inline
+ */
 export interface LocalStreamHandler {
   onMessage(bytes: Uint8Array): void;
   /** Called once, after the last message. */
@@ -37,7 +43,10 @@ export interface LocalStreamHandler {
   readonly isDisconnected?: (() => boolean) | undefined;
 }
 
-/** The client side of an in-process stream. */
+/**
+ * The client side of an in-process stream.
+ * @inline
+ */
 export interface LocalStream {
   /** Sends an encoded request. `done` is called when the service has read it. */
   send(bytes: Uint8Array, done?: () => void): void;
@@ -71,9 +80,6 @@ export interface InProcessTransport {
   /** Opens a streaming call. `from` is the socket of the HTTP client on whose behalf the call is made, if any. */
   stream(method: string, metadata: LocalMetadata, handler: LocalStreamHandler, from?: Socket): LocalStream;
 }
-
-/** @deprecated Use {@link InProcessTransport}. */
-export type ClientDoor = InProcessTransport;
 
 type LocalMetadata = Readonly<Record<string, string>>;
 type LocalDone = (status: LocalStatus, response: Uint8Array | undefined) => void;

@@ -133,7 +133,6 @@ const goodValues: readonly GoodValue[] = [
   { flag: 'bootstrap-size', value: '9', expected: { joinsByItself: false } },
   { flag: 'bootstrap-start', value: '5', expected: { joinsByItself: false } },
   { flag: 'founding-size', value: '9', expected: { joinsByItself: false } },
-  { flag: 'founding-start', value: '5', expected: { joinsByItself: false } },
   { flag: 'initial-cluster-token', value: 'blue', expected: { initialClusterToken: 'blue' } },
   { flag: 'cert-file', value: '', expected: { clientTls: { certFile: '' } } },
   { flag: 'key-file', value: '', expected: { clientTls: { keyFile: '' } } },
@@ -220,10 +219,11 @@ describe('valid server options', () => {
     expect(() => checkServerConfig(configOf([`--${flag}=${value}`]))).not.toThrow();
   });
 
-  it('a configuration object may omit grpcServer, but if set it must be builtin or grpc-js', () => {
-    const older = Object.fromEntries(Object.entries(createConfig()).filter(([field]) => field !== 'grpcServer'));
-    expect(() => checkServerConfig(older)).not.toThrow();
-    expect(() => checkServerConfig({ ...older, grpcServer: 'node' })).toThrow('must be builtin or grpc-js');
+  it.each([
+    ['node', 'must be builtin or grpc-js'],
+    [undefined, 'must be of type string'],
+  ])('a configuration object whose grpcServer is %s is rejected', (grpcServer, problem) => {
+    expect(() => checkServerConfig({ ...createConfig(), grpcServer })).toThrow(problem);
   });
 
   it('a boolean flag needs no value, and other flags accept their value as the next argument', () => {
@@ -286,8 +286,9 @@ const badValues: readonly (readonly [flag: string, value: string, message: strin
   ['force-new-cluster', 'perhaps', 'must be true or false'],
   ['bootstrap-size', '10', 'must be an integer from 1 to 9'],
   ['bootstrap-start', '-1', 'must be an integer from 0 to 9990'],
+  ['peer-client-cert-file', 'cert.pem', 'peer-client-key-file'],
+  ['peer-client-key-file', 'key.pem', 'peer-client-cert-file'],
   ['founding-size', '0', 'must be an integer from 1 to 9'],
-  ['founding-start', '-1', 'must be an integer from 0 to 9990'],
   ['initial-cluster-token', 'a b', 'must be 1 to 128 printable ASCII characters'],
   ['cert-file', 'a.pem', 'key-file: is needed with cert-file'],
   ['key-file', 'a.key', 'cert-file: is needed with key-file'],
@@ -349,9 +350,7 @@ const badValues: readonly (readonly [flag: string, value: string, message: strin
 
 describe('invalid server options', () => {
   it('the test table has an invalid value for every option', () => {
-    // These options are errors only together with an https peer URL. tls-options.test.ts covers them.
-    const withTlsOnly = ['peer-client-cert-file', 'peer-client-key-file'];
-    expect(new Set([...badValues.map(([flag]) => flag), ...withTlsOnly])).toEqual(new Set(optionNames));
+    expect(new Set(badValues.map(([flag]) => flag))).toEqual(new Set(optionNames));
   });
 
   it.each(badValues)('--%s %j is rejected with an explanation', (flag, value, message) => {
@@ -454,10 +453,9 @@ it('--discovery-srv cannot be combined with --initial-cluster or --peer-service'
   ]);
 });
 
-describe.each([
-  ['founding-size', 'bootstrap-size'],
-  ['founding-start', 'bootstrap-start'],
-])('the deprecated option %s', (alias, name) => {
+describe('the deprecated option founding-size', () => {
+  const alias = 'founding-size';
+  const name = 'bootstrap-size';
   const pod = ['--name=q-2', '--peer-service=q'];
 
   it(`works like its replacement ${name} as a flag, a variable, a file key and in createConfig`, () => {
@@ -562,7 +560,7 @@ describe('member and cluster IDs', () => {
     expect(a.initialCluster.find(({ name }) => name === 'a')?.peerUrls).toHaveLength(2);
   });
 
-  it('are derived as in earlier releases, because existing data directories store them', () => {
+  it('never change, because existing data directories store them', () => {
     expect(memberIdOf(['http://b:2', 'http://a:1'], 'token')).toBe(memberIdOf(['http://a:1', 'http://b:2'], 'token'));
     expect(memberIdOf(['http://a:1'], 'token').toString(16)).toBe('f6fa2fa856a26ff3');
     expect(clusterIdOf([2n, 1n]).toString(16)).toBe('8c7654ecfd7b0b62');

@@ -1,4 +1,4 @@
-/** ETCD_* variables and ETCD_CONFIG_FILE, and the members that ran while earlier releases ignored them. */
+/** ETCD_* variables and ETCD_CONFIG_FILE, for new and for existing members. */
 import { chmodSync, mkdirSync, mkdtempSync, rmdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
