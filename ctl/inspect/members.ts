@@ -1,5 +1,6 @@
 /** Resolves member names, IDs and client addresses. */
-import { type Admin, type Member, type MemberReport, parseEndpoints } from '@quorate/client';
+import type { Admin, Member, MemberReport } from '@quorate/client';
+import { parseEndpoints } from '#common/endpoints.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { ClusterAccess } from './cluster.js';
@@ -28,7 +29,7 @@ export function onlyLearnersFailure(addresses: readonly string[]): Failure {
 export function addressesOf(urls: readonly string[]): readonly string[] {
   return urls.flatMap((url) => {
     try {
-      return parseEndpoints(url).addresses.filter((address) => !address.startsWith('unix://'));
+      return parseEndpoints(url, usageError).addresses.filter((address) => !address.startsWith('unix://'));
     } catch {
       // Skip a URL that does not parse: a member can be configured to advertise an invalid one.
       return [];

@@ -1,12 +1,6 @@
 /** Converts the settings into connection options for the SDK. */
 import { readFileSync, statSync } from 'node:fs';
-import {
-  type Credentials,
-  type Endpoints,
-  type FileCredentials,
-  parseEndpoints,
-  type TlsOptions,
-} from '@quorate/client';
+import { type Credentials, type FileCredentials, QuorateError, type TlsOptions } from '@quorate/client';
 import {
   chooseLogin,
   chooseTls,
@@ -16,6 +10,7 @@ import {
   NO_VERIFICATION,
   readVariables,
 } from '#common/connection-settings.js';
+import { type Endpoints, parseEndpoints } from '#common/endpoints.js';
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
@@ -37,7 +32,10 @@ export async function resolveTarget(settings: Settings, host: Host): Promise<Tar
   if (endpoints.some((text) => text.includes('@') && !/^\s*unixs?:\//i.test(text))) {
     throw usageError('--endpoints must not contain a user or password', 'use --user and --password-file');
   }
-  const { addresses, isSecure } = parseEndpoints(settings.get('endpoints')?.value);
+  const { addresses, isSecure } = parseEndpoints(
+    settings.get('endpoints')?.value,
+    (detail) => new QuorateError('INVALID_ARGUMENT', { detail }),
+  );
   const values: ConnectionSettings = Object.fromEntries([...settings].map(([name, { value }]) => [name, value]));
   const tls = chooseTls(values, isSecure);
   if (settings.get('endpoints')?.from === 'default') warnOfUnusedEndpoints(host);

@@ -1,4 +1,5 @@
 /** One name that is held as several locks, and one lock that is stored under several names. */
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { describe, expect, it } from 'vitest';
 import type { Client } from '../../client/index.js';
@@ -62,9 +63,26 @@ describe('a name that is held as different kinds of lock', () => {
 });
 
 describe('the lists of locks', () => {
-  it.each(['ledger', 'nightly/report', 'cron/backup'])('have one row for the REST lock %s', async (name) => {
-    const { url, clock, ctl, json, screen } = await startTimedMember();
-    const { lease = '' } = await post(`${url}/locks/${name}?ttl=5`);
+  const names = ['ledger', 'nightly/report', 'cron/backup'];
+
+  it.each(names)('have one row for the REST lock %s', async (name) => {
+    const { url, json } = await startTimedMember();
+    await post(`${url}/locks/${name}`);
+    expect(await json('locks', 'ls')).toMatchObject([{ kind: 'mutex', name }]);
+    expect(await json('locks', 'show', name)).toMatchObject({ kind: 'mutex', name });
+  });
+
+  it.each(names)('have one row for the REST lock %s of a 0.10.0 member, which has an alias', async (name) => {
+    const { client, clock, ctl, json, screen } = await startTimedMember();
+    const { rpc } = (await client('app', '')).admin;
+    const { ID } = (await rpc.write(LeaseDefinition, 'leaseGrant', { TTL: 5n })).response;
+    const lease = ID.toString(16);
+    await rpc.write(CoordinationDefinition, 'acquire', {
+      attempt: 'rest-1',
+      names: [Buffer.from(`mutex/${name}`), Buffer.from(name)],
+      lease: ID,
+      metadata: Buffer.from('curl at 127.0.0.1'),
+    });
     expect(await json('locks', 'ls')).toMatchObject([{ kind: 'mutex', name }]);
     // A name with a slash also selects the alias, and scripts rely on the resulting array.
     const printed = await json('locks', 'show', name);
