@@ -112,7 +112,7 @@ function useText(resource: string, usedRatio: number, report: Report): string {
 
 /** Returns the effective and the configured retention, or undefined if no member reports them. */
 function retentionOf(members: readonly MemberView[]): Pick<Report, 'historyMs' | 'retentionMs'> | undefined {
-  const reports = members.flatMap(({ report }) => report ?? []);
+  const reports = members.flatMap(({ report }) => (report === undefined || report.space.length === 0 ? [] : [report]));
   const most = (figure: 'historyMs' | 'retentionMs'): number => Math.max(...reports.map((report) => report[figure]));
   return reports.length === 0 ? undefined : { historyMs: most('historyMs'), retentionMs: most('retentionMs') };
 }

@@ -122,12 +122,10 @@ it('a non-loopback https peer URL causes a warning without --peer-trusted-ca-fil
 });
 
 it.each([['cert'], ['key'], ['cert', 'key']])(
-  'a missing --peer-client-%s-file is an error if a peer URL uses TLS, and a warning otherwise',
+  'a missing --peer-client-%s-file is an error, whether or not a peer URL uses TLS',
   (...kinds) => {
     const args = kinds.map((kind) => `--peer-client-${kind}-file=${inFolder('missing')}`);
-    const loaded = loadConfig(args, {});
-    expect(loaded).toMatchObject({ warnings: [expect.stringContaining('no peer URL uses TLS')] });
-    expect(loaded).not.toHaveProperty('config.peerTls.dialing');
+    expect(problemsOf(...args)).toEqual([expect.stringContaining('peer-client-')]);
     const secure = '--initial-advertise-peer-urls=https://127.0.0.1:2';
     expect(problemsOf(...args, secure)).toEqual([expect.stringContaining('peer-client-')]);
   },
