@@ -156,6 +156,7 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
         quotaBytes: 1_000_000n,
         quotaUsedBytes: 990_000n,
         space: [{ resource: 'quota', usedRatio: 0.99, reclaimableRatio: 0 }],
+        historyMs: 600_000n,
         warnings: ['keys and history take 99 % of 1000000 bytes'],
       },
     },
@@ -167,6 +168,7 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
         quotaBytes: 1_000_000n,
         quotaUsedBytes: 1_000_000n,
         space: [{ resource: 'quota', usedRatio: 1, reclaimableRatio: 0 }],
+        historyMs: 600_000n,
       },
       status: { errors: ['memberID:11 alarm:NOSPACE '] },
     },
@@ -187,6 +189,7 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
     b: {
       look: {
         space: [{ resource: 'memory', usedRatio: 1.002, reclaimableRatio: 0 }],
+        historyMs: 600_000n,
         warnings: ['100841688 bytes of memory are taken, the limit is 125829120: see --max-old-space-size of Node.js'],
       },
       status: { errors: ['memberID:11 alarm:NOSPACE '] },
