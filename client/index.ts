@@ -88,7 +88,6 @@ export type { PastRun, ScheduleInfo, Schedules } from './recipes/cron/schedules.
 export type { CronOptions } from './recipes/cron/spec.js';
 export { connect, createAdmin, type InProcessServer } from './connect.js';
 export { createClient, type CreateClientOptions } from './create-client.js';
-export { type Endpoints, parseEndpoints } from './core/endpoints.js';
 export type { ErrorCode } from './core/error-code.js';
 export type { AcquireOptions } from './recipes/locks/acquire.js';
 export type { Barrier, EnterOptions, Presence } from './recipes/locks/barrier.js';

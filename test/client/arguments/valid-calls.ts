@@ -104,7 +104,6 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       workSet: [client, name, { prefix: 'k', ...TYPED, ...unset('rebalanceDelay stopTimeout maxKeys maxBytes') }],
       isLockLost: [new Error('x')],
       isQuorateError: [new Error('x'), 'FENCED'],
-      parseEndpoints: [['m:1']],
       leaseId: ['1'],
       revision: [1],
       registerResolver: [whole({ experimental: { registerResolver: idle }, Metadata: Map }), client],
