@@ -23,7 +23,6 @@ const QUORATE_ONLY: readonly OptionName[] = [
   'console',
   'enable-reflection',
   'founding-size',
-  'founding-start',
   'grpc-server',
   'initial-root-password-file',
   'leave-on-scale-down',

@@ -30,7 +30,6 @@ it('a lock and a write survive the loss of the leader', async () => {
     ),
   );
   for (const server of servers) onTestFinished(() => server.stop());
-  for (const server of servers) expect(server.door).toBe(server.inProcess);
   const endpoints = servers.flatMap((server) => server.clientUrls);
   const options = { timeout: 60_000, connectTimeout: 60_000 };
   const [holder, waiter] = await Promise.all([connect(endpoints, options), connect(endpoints, options)]);

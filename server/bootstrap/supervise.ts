@@ -83,7 +83,6 @@ export function supervise(
     metricsUrls: probes.urls,
     sessions: clients.sessions,
     inProcess: clients.inProcess,
-    door: clients.inProcess,
     done: done.promise,
     moveClients: () => moveClients({ heartbeats: clients.heartbeats, node, clock: systemClock, logger }),
     async stop() {

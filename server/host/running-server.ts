@@ -14,8 +14,6 @@ export interface RunningServer {
   readonly sessions: SessionSource;
   /** Calls any client service of the member in this process, without a socket. `connect(server)` uses it. */
   readonly inProcess: InProcessTransport;
-  /** @deprecated Use `inProcess`. */
-  readonly door: InProcessTransport;
   /** Resolves with the exit reason when the member has stopped, on request or after a failure. Never rejects. */
   readonly done: Promise<ExitReason>;
   /** Call it before `stop`, to move hundreds of SDK clients to the other members gradually. Takes at most 22 s. */

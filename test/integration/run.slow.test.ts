@@ -49,11 +49,10 @@ class FakeServer implements RunningServer {
   readonly peerUrls = [];
   readonly metricsUrls = [];
   readonly sessions = { open: () => expect.unreachable('unexpected call') };
-  readonly door = {
+  readonly inProcess = {
     unary: () => expect.unreachable('unexpected call'),
     stream: () => expect.unreachable('unexpected call'),
   };
-  readonly inProcess = this.door;
   readonly ended: Deferred<ExitReason> = createDeferred();
   readonly done = this.ended.promise;
   readonly stopped: Deferred<void> = createDeferred();
