@@ -32,12 +32,6 @@ export async function assembleClientPackage(): Promise<void> {
     await cp(join(runtime, 'esm', file), join(target, 'dist/protobuf', file));
     await cp(join(runtime, 'cjs', file), join(target, 'dist/cjs/protobuf', file));
   }
-  // The workspace's own build has these modules directly in dist/, and earlier releases packed that build.
-  for (const module of ['client/index', ...clientEntryPoints.flatMap(({ formerly }) => formerly ?? [])]) {
-    const former = module.replace('client/', '');
-    const code = `export * from '${specifier(former, module)}.js';\n`;
-    for (const extension of ['.js', '.d.ts']) await write(former + extension, code);
-  }
   for (const folder of PUBLIC_PROTOS) await cp(join(root, folder), join(target, folder), { recursive: true });
   for (const file of ['LICENSE', 'client/README.md']) await cp(join(root, file), join(target, posix.basename(file)));
   await writeFile(join(target, 'package.json'), `${JSON.stringify(await createManifest(), null, 2)}\n`);
@@ -47,7 +41,7 @@ export async function assembleClientPackage(): Promise<void> {
 async function reachedFiles(extension: '.js' | '.d.ts'): Promise<ReadonlySet<string>> {
   const files = new Set(
     clientEntryPoints
-      .flatMap(({ module, formerly = module }) => [module, formerly])
+      .map(({ module }) => module)
       .filter((module) => module.startsWith('client/'))
       .flatMap((module) => [module + extension, `cjs/${module}${extension}`]),
   );

@@ -1,4 +1,4 @@
-/** The build's edits of declaration files. None names a member or changes a signature. */
+/** The build's edits of declaration files. */
 
 /**
  * Rewrites a declaration file so that TypeScript accepts its types for those of another copy of the file. `quorate` and
@@ -11,12 +11,12 @@ export function makeStructural(declarations: string): string {
     .replaceAll(/const (\w+): unique symbol;/g, "const $1: '~quorate.$1';");
 }
 
-/**
- * Removes each member whose comment starts with the tags `internal` and `hidden`. The other internal members were
- * published by a release, so they stay, and their comment becomes a deprecation notice.
- */
-export function withdrawInternals(declarations: string): string {
-  return declarations
-    .replaceAll(/^( +)\/\*\*[\s*]*@internal @hidden[\s\S]*?\*\/\n(?:.*\n)*?\1\S.*;\n/gm, '')
-    .replaceAll('@internal', '@internal @deprecated Internal to Quorate.');
+/** A declaration or member whose comment has the tag `internal`. It ends at the next line with the comment's indentation. */
+const INTERNAL = /^( *)\/\*\*(?:(?!\*\/)[\s\S])*?@internal[\s\S]*?\*\/\n((?:.*\n)*?\1(?:\S.*;|\})\n)/gm;
+
+/** Removes what is internal. An internal constructor stays uncallable, because a class without one has a default. */
+export function stripInternals(declarations: string): string {
+  return declarations.replaceAll(INTERNAL, (_, indent: string, member: string) =>
+    member.startsWith(`${indent}constructor(`) ? `${indent}constructor(internal: never);\n` : '',
+  );
 }

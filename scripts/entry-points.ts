@@ -5,8 +5,6 @@ export interface EntryPoint {
   readonly subpath: string;
   /** The built file in the package's dist/, without its extension. */
   readonly module: string;
-  /** The module's path in an earlier release. Jest mappers and bundler configs name built files, so the path stays. */
-  readonly formerly?: string;
   /** A worker thread's script, which is never loaded with `require`. */
   readonly isWorker?: boolean;
 }
@@ -14,32 +12,26 @@ export interface EntryPoint {
 /** The entry points of `quorate`. */
 export const entryPoints: readonly EntryPoint[] = [
   { subpath: '.', module: 'client/index' },
-  { subpath: './cron', module: 'client/cron-index', formerly: 'client/cron/index' },
-  { subpath: './fence', module: 'client/integrations/fence/index', formerly: 'client/fence/index' },
-  { subpath: './otel', module: 'client/integrations/otel/index', formerly: 'client/otel/index' },
-  { subpath: './nestjs', module: 'client/integrations/nestjs/index', formerly: 'client/nestjs/index' },
-  { subpath: './fastify', module: 'client/integrations/fastify/index', formerly: 'client/fastify/index' },
+  { subpath: './cron', module: 'client/cron-index' },
+  { subpath: './fence', module: 'client/integrations/fence/index' },
+  { subpath: './otel', module: 'client/integrations/otel/index' },
+  { subpath: './nestjs', module: 'client/integrations/nestjs/index' },
+  { subpath: './fastify', module: 'client/integrations/fastify/index' },
   { subpath: './rate-limit', module: 'client/integrations/rate-limit/index' },
-  { subpath: './renewer', module: 'client/calls/renewer/renewer', formerly: 'client/worker/renewer', isWorker: true },
+  { subpath: './renewer', module: 'client/calls/renewer/renewer', isWorker: true },
   { subpath: './proto/*', module: 'proto/*' },
   { subpath: './server', module: 'server/index' },
   { subpath: './testing', module: 'testing/index' },
 ];
 
-/** Only `@quorate/client` exports these, for earlier releases of `@quorate/ctl`. */
-const internalEntryPoints: readonly EntryPoint[] = [
-  { subpath: './internal/saved-text', module: 'client/lib/saved-text' },
-  { subpath: './internal/records', module: 'client/recipes/records' },
-];
-
 /** The entry points of `@quorate/client`. */
-export const clientEntryPoints: readonly EntryPoint[] = [
-  ...entryPoints.filter(({ module }) => /^(client|proto)\//.test(module)),
-  ...internalEntryPoints,
-];
+export const clientEntryPoints: readonly EntryPoint[] = entryPoints.filter(({ module }) => /^(client|proto)\//.test(module));
+
+/** The messages of the log, the disk and the peers, which `./proto/*` would otherwise export. */
+export const INTERNAL_PROTOS = './proto/quorate/internal/*';
 
 /** Returns the field `exports` of a published package. The order of the conditions matters. */
-export function exportsOf(entries: readonly EntryPoint[]): Record<string, object> {
+export function exportsOf(entries: readonly EntryPoint[]): Record<string, object | null> {
   const conditions = ({ module, isWorker }: EntryPoint): object => ({
     ...(isWorker !== true && {
       'module-sync': `./dist/${module}.js`,
@@ -48,7 +40,8 @@ export function exportsOf(entries: readonly EntryPoint[]): Record<string, object
     types: `./dist/${module}.d.ts`,
     default: `./dist/${module}.js`,
   });
-  return Object.fromEntries(entries.map((entry) => [entry.subpath, conditions(entry)]));
+  const exported = Object.fromEntries(entries.map((entry) => [entry.subpath, conditions(entry)]));
+  return { ...exported, [INTERNAL_PROTOS]: null };
 }
 
 /** Returns the field `typesVersions`, which TypeScript reads instead of `exports` with `moduleResolution: node`. */

@@ -12,7 +12,7 @@
  * npm runs this as `prepare`, also when it installs from git. `npm ci --omit=dev` has no compiler and skips it.
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, posix, relative, sep } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
@@ -20,8 +20,7 @@ import { mergeClientModules } from './client-chunks.js';
 import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
 import { embedCronParser } from './cron-parser.js';
-import { makeStructural, withdrawInternals } from './declarations.js';
-import { entryPoints } from './entry-points.js';
+import { makeStructural, stripInternals } from './declarations.js';
 import { licensesOf } from './licenses.js';
 import { removeStaleOutputs } from './stale-outputs.js';
 
@@ -35,7 +34,6 @@ const modulesOnly = ['leven', 'strip-json-comments'];
 const addedFolders = ['package', 'common'];
 
 await cleanWorkspaces();
-await forwardFormerPaths();
 await assemble(['proto', 'common', 'client', 'server', 'ctl', 'testing']);
 const cronParserInputs = await embedCronParser();
 await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
@@ -60,17 +58,6 @@ async function cleanWorkspaces(): Promise<void> {
     await removeStaleOutputs(join(root, workspace, 'dist/common'), join(root, 'common'));
 }
 
-/** Writes a forwarding module with types at the former path of each moved entry point. `assemble` copies them. */
-async function forwardFormerPaths(): Promise<void> {
-  for (const { module, formerly } of entryPoints) {
-    if (formerly === undefined) continue;
-    const place = join(root, formerly.replace('/', '/dist/'));
-    const code = `export * from '${posix.relative(posix.dirname(formerly), module)}.js';\n`;
-    await mkdir(dirname(place), { recursive: true });
-    for (const extension of ['.js', '.d.ts']) await writeFile(place + extension, code);
-  }
-}
-
 /** Copies the compiled workspaces to dist/. */
 async function assemble(workspaces: readonly string[]): Promise<void> {
   await rm(dist, { recursive: true, force: true });
@@ -92,7 +79,7 @@ async function addFile(source: string, place: string): Promise<void> {
     .replaceAll("'@quorate/proto/", `'${up}/proto/`)
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
   if (place.endsWith('.d.ts'))
-    code = withdrawInternals(source.startsWith(join(root, 'client', sep)) ? makeStructural(code) : code);
+    code = stripInternals(source.startsWith(join(root, 'client', sep)) ? makeStructural(code) : code);
   await write(place, code);
 }
 

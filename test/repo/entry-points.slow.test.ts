@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { clientEntryPoints, entryPoints, exportsOf, typesVersionsOf } from '../../scripts/entry-points.js';
+import { clientEntryPoints, entryPoints, exportsOf, INTERNAL_PROTOS, typesVersionsOf } from '../../scripts/entry-points.js';
 
 const read = (file: string) => JSON.parse(readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8'));
 const format = (value: object): string => JSON.stringify(value, null, 2);
@@ -12,7 +12,7 @@ it('the package quorate exports the listed entry points, with the export conditi
     { 'quorate-source': module === 'proto/*' ? undefined : `./${module}.ts`, ...published[subpath] },
   ]);
   const manifest = read('package.json');
-  expect(format(manifest.exports)).toBe(format(Object.fromEntries(expected)));
+  expect(format(manifest.exports)).toBe(format({ ...Object.fromEntries(expected), [INTERNAL_PROTOS]: null }));
   expect(manifest.typesVersions).toEqual(typesVersionsOf(entryPoints));
 });
 

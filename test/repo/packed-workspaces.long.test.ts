@@ -78,45 +78,19 @@ describe('the installed packages', () => {
   );
 });
 
-describe.each([
-  { name: 'quorate', folder: 'dist/client', load: 'import' },
-  { name: 'quorate', folder: 'dist/cjs/client', load: 'require' },
-  { name: '@quorate/client', folder: 'dist', load: 'import' },
-  { name: '@quorate/client', folder: 'dist/cjs/client', load: 'require' },
-])('the import paths kept for backward compatibility in $name/$folder', ({ name, folder, load }) => {
-  const base = `./node_modules/${name}/${folder}`;
-  const moved = ['cron', 'fastify', 'fence', 'nestjs', 'otel'];
-
-  it('export the same values as the current entry points', async () => {
-    const program = `(async () => {
-      for (const entry of ${JSON.stringify(moved)}) {
-        const former = await ${load}('${base}/' + entry + '/index.js');
-        assert.deepStrictEqual({ ...former }, { ...(await ${load}('${name}/' + entry)) });
-        console.log(entry);
-      }
-    })()`;
-    expect(await node('--no-experimental-require-module', '--eval', program)).toBe(moved.join('\n'));
+it.each(['quorate', '@quorate/client'])('%s keeps the lease keepalive worker from being removed by tree shaking', async (name) => {
+  const { outputFiles } = await build({
+    stdin: { contents: `import '${name}/renewer';`, resolveDir: project },
+    bundle: true,
+    write: false,
+    platform: 'node',
+    format: 'esm',
+    external: ['@grpc/grpc-js'],
   });
+  expect(outputFiles[0]?.text).toContain('workerData');
+});
 
-  it('have type declarations', async () => {
-    const lines = moved.map((entry) => `export * as ${entry} from '${base}/${entry}/index.js';`);
-    await writeFile(
-      join(project, 'types.ts'),
-      `${lines.join('')} export { fencedRedis } from '${base}/fence/index.js';`,
-    );
-    const flags = ['--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', 'types.ts'];
-    expect((await run(join(root, 'node_modules/.bin/tsc'), flags, { cwd: project })).stdout).toBe('');
-  });
-
-  it('keep the lease keepalive worker (worker/renewer.js) from being removed by tree shaking', async () => {
-    const { outputFiles } = await build({
-      entryPoints: [join(project, base, 'worker/renewer.js')],
-      bundle: true,
-      write: false,
-      platform: 'node',
-      format: 'esm',
-      external: ['@grpc/grpc-js'],
-    });
-    expect(outputFiles[0]?.text).toContain('workerData');
-  });
+it('quorate does not export the messages of the log, the disk and the peers', async () => {
+  const program = `import('quorate/proto/quorate/internal/command').catch(({ code }) => console.log(code))`;
+  expect(await node('--eval', program)).toBe('ERR_PACKAGE_PATH_NOT_EXPORTED');
 });

@@ -1,2 +1,0 @@
-/** The released entry point `@quorate/client/internal/saved-text`. */
-export * from '#common/saved-text.js';
