@@ -1,5 +1,6 @@
 /** Joins an existing cluster: a member with an empty data directory gets its id and the member list from its peers. */
 import type { ServerConfig } from '../config/config.js';
+import { UPGRADE_TOGETHER } from '../lib/feature-level.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
@@ -98,9 +99,9 @@ async function pollUntilAdded(
       ...podAdvice(config.joinsByItself && descriptions.length === 0, reasons),
       ...(!hasLeader && later?.advice()),
     };
-    await wait.pause(() =>
-      logger.warn(config.joinsByItself ? 'waiting to join the cluster' : ADVICE, { peerUrls: own, reasons, ...advice }),
-    );
+    const needsUpgrade = reasons.some((reason) => reason.endsWith(UPGRADE_TOGETHER));
+    const message = config.joinsByItself || needsUpgrade ? 'waiting to join the cluster' : ADVICE;
+    await wait.pause(() => logger.warn(message, { peerUrls: own, reasons, ...advice }));
   }
 }
 

@@ -9,7 +9,7 @@ const FAULTS = ['none', 'leader crash', 'leader transfer', 'broken streams', 'sl
 export interface CrowdScenario {
   readonly form: (typeof FORMS)[number];
   readonly fault: (typeof FAULTS)[number];
-  /** The members up to this ID act like 0.5.0: they report no crowd, and release every request that is offered. */
+  /** The members up to this ID report no crowd, and release every request that is offered. */
   readonly oldMembers: number;
   /** Whether each client starts with the address of one member, instead of following the leader. */
   readonly isSpread: boolean;

@@ -47,7 +47,7 @@ const GRACES_MS = [100, 500, 1_000] as const;
 const FORMS = ['exclusive', 'shared', 'steal', 'mutex', 'multiLock', 'election'] as const;
 /**
  * The fault for the first notice of each event: `lost` breaks the stream instead, and `dropped` ends the subscription,
- * as a member with a full heap does. With `unsupported`, the members answer with long polls, as release 0.3.0 does.
+ * as a member with a full heap does. With `unsupported`, the members answer with long polls.
  */
 const NOTICES = ['delivered', 'delivered', 'lost', 'dropped', 'unsupported'] as const;
 
