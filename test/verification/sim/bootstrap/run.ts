@@ -68,6 +68,8 @@ interface Disk {
 
 interface SimMember {
   readonly id: NodeId;
+  /** Whether its disk IDs lack the seed mark and the creation time, as a stored disk ID may. */
+  readonly hasPlainDiskIds: boolean;
   readonly disks: Disk[];
   /** Undefined while the member is down. */
   incarnation: Incarnation | undefined;
@@ -112,8 +114,10 @@ class BootstrapRun {
     this.#random = streamOf(seed, 'founding');
     this.#arePods = chance(streamOf(seed, 'pods'), 0.5);
     const size = 2 + this.#random.below(4);
+    const plainShare = pick(this.#random, [0, 0.3, 1]);
     this.#members = Array.from({ length: size }, (_, place) => ({
       id: BigInt(place + 1),
+      hasPlainDiskIds: chance(this.#random, plainShare),
       disks: [],
       incarnation: undefined,
     }));
@@ -182,7 +186,8 @@ class BootstrapRun {
     const { id, disks } = member;
     if (disks.length === 0 || disks.at(-1)?.lostAt !== undefined) {
       const plain = `d${id}.${disks.length + 1}`;
-      const name = SEED_MARK + (this.#arePods ? datedDisk(plain, FIRST_STEP_MS + this.#step) : plain);
+      const current = SEED_MARK + (this.#arePods ? datedDisk(plain, FIRST_STEP_MS + this.#step) : plain);
+      const name = member.hasPlainDiskIds ? plain : current;
       disks.push({ name, decided: undefined, votesFrom: undefined, lostAt: undefined });
     }
     const { name: disk } = diskOf(member);
