@@ -97,7 +97,7 @@ export interface ClientDeps extends LeaseDeps {
   readonly abandon: (detail: string | undefined) => void;
   /** Settles when the in-process member has stopped. Undefined for network connections. */
   readonly memberEnded?: Promise<unknown> | undefined;
-  /** @internal @hidden */
+  /** @internal */
   readonly reports?: WorkReports;
   /** Closes the streams and connections. */
   readonly end: () => void;

@@ -119,7 +119,7 @@ const PAGE_SIZE = 1_000;
 const PAGED_KEYS_MAX = 10_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
-/** @internal Marks the callbacks that run in their turn. An `update` inside one skips the per-key queue, where it could deadlock. */
+/** Marks the callbacks that run in their turn. An `update` inside one skips the per-key queue, where it could deadlock. */
 export const changing: CallContext<unknown> = new CallContext();
 
 interface KvDeps extends TxnDeps {

@@ -54,7 +54,7 @@ export class LeaseLocks {
     this.#waits.set(attempt, 'waiting');
   }
 
-  /** @internal @hidden Records how the wait of a request has ended. */
+  /** @internal Records how the wait of a request has ended. */
   endWait(attempt: string, end: 'granted' | 'timedOut'): void {
     if (end === 'granted') this.#waits.delete(attempt);
     else this.#waits.set(attempt, end);

@@ -67,7 +67,6 @@ export interface LeaseDeps extends OptionPolicy, RevokerDeps, FailureSource {
   readonly state: () => ClientState;
 }
 
-/** @internal @hidden */
 export interface LeaseArgs {
   readonly deps: Omit<LeaseDeps, 'leaseKeeper' | 'onLeaseEvent'> & {
     readonly leaseKeeper: Pick<Keeper, 'verify' | 'release'>;
@@ -141,33 +140,33 @@ export class Lease implements AsyncDisposable {
     return Math.min(this.#kept.confirmedMs, this.lapsesInMs);
   }
 
-  /** @internal @hidden The time until the TTL or the grace period of a disconnect ends; 0 until a lapse is confirmed. */
+  /** @internal The time until the TTL or the grace period of a disconnect ends; 0 until a lapse is confirmed. */
   get lapsesInMs(): number {
     const { remainingMs } = this.#kept;
     return this.#ended.signal.aborted || this.#outage?.isConfirmed === false ? 0 : remainingMs;
   }
 
-  /** @internal @hidden Undefined without `outageGrace`. */
+  /** @internal Undefined without `outageGrace`. */
   get outage(): OutageGrace | undefined {
     return this.#outage;
   }
 
-  /** @internal @hidden Whether the lease has `outageGrace` and is at risk. */
+  /** @internal Whether the lease has `outageGrace` and is at risk. */
   get isInGrace(): boolean {
     return this.#outage !== undefined && this.state === 'atRisk';
   }
 
-  /** @internal @hidden Like `isInGrace`, but false if only a late renewal has put the lease at risk. */
+  /** @internal Like `isInGrace`, but false if only a late renewal has put the lease at risk. */
   get isLapsed(): boolean {
     return this.isInGrace && this.lapsesInMs === 0;
   }
 
-  /** @internal @hidden How many renewals have succeeded only after the TTL or the grace period of a disconnect. */
+  /** @internal How many renewals have succeeded only after the TTL or the grace period of a disconnect. */
   get lapses(): number {
     return this.#kept.lapses;
   }
 
-  /** @internal @hidden Whether the lease has been in its outage grace since it had this number of `lapses`. */
+  /** @internal Whether the lease has been in its outage grace since it had this number of `lapses`. */
   hasLapsedSince(lapses: number): boolean {
     return this.#outage !== undefined && (this.isInGrace || this.lapses !== lapses);
   }
@@ -192,17 +191,17 @@ export class Lease implements AsyncDisposable {
     return this.#end !== undefined && this.#loss === undefined;
   }
 
-  /** @internal @hidden Whether the lease has ended while the cluster was unreachable. The cluster may still have it. */
+  /** @internal Whether the lease has ended while the cluster was unreachable. The cluster may still have it. */
   get wasLostInOutage(): boolean {
     return this.#wasLostInOutage;
   }
 
-  /** @internal @hidden */
+  /** @internal */
   get renewalGaps(): RenewalGaps {
     return this.#renewalGaps;
   }
 
-  /** @internal @hidden Whether the cluster responded to `giveUp` at least `ms` ago. */
+  /** @internal Whether the cluster responded to `giveUp` at least `ms` ago. */
   hasBeenGivenUpFor(ms: number): boolean {
     return this.#givenUpAt !== undefined && this.#args.deps.clock.now() - this.#givenUpAt >= ms;
   }
@@ -236,7 +235,7 @@ export class Lease implements AsyncDisposable {
     return this.whenDecided(options, () => this.assertAlive());
   }
 
-  /** @internal @hidden Waits until the lease is held or lost, and calls `check` at that moment. */
+  /** @internal Waits until the lease is held or lost, and calls `check` at that moment. */
   async whenDecided(options: CallOptions = {}, check?: () => void): Promise<void> {
     const { deps } = this.#args;
     checkOptions(deps, 'whenHeld', options, CALL_OPTIONS);
@@ -302,12 +301,12 @@ export class Lease implements AsyncDisposable {
     this.end(this.isDisconnected ? NOT_RECONNECTED : 'it was not renewed in time, or the cluster has removed it');
   }
 
-  /** @internal @hidden Whether the lease was lost to an outage or another client, and not behind a blocked event loop. */
+  /** @internal Whether the lease was lost to an outage or another client, and not behind a blocked event loop. */
   get wasCutOff(): boolean {
     return this.#loss !== undefined && !this.#hasExpiredConnected;
   }
 
-  /** @internal @hidden Makes `giveUp` wait until finished work is recorded. Call the returned function once, afterward. */
+  /** @internal Makes `giveUp` wait until finished work is recorded. Call the returned function once, afterward. */
   postponeRevocation(): () => void {
     this.#unrecorded += 1;
     return () => {
@@ -318,7 +317,7 @@ export class Lease implements AsyncDisposable {
     };
   }
 
-  /** @internal @hidden Resolves when the work that an outage has left unrecorded is recorded. Undefined if there is none. */
+  /** @internal Resolves when the work that an outage has left unrecorded is recorded. Undefined if there is none. */
   get recording(): Promise<void> | undefined {
     return this.#wasLostInOutage && this.#unrecorded > 0 ? (this.#recorded ??= createDeferred()).promise : undefined;
   }

@@ -1,7 +1,6 @@
 /** The public side of the option `progressTimeout`. `recipes/runtime/watchdog.ts` enforces the limit. */
 import { hasMethod, wrongType } from '../core/argument-types.js';
 import { invalid } from '../core/numbers.js';
-import type { OptionPolicy } from '../core/option-names.js';
 import { propertyOf } from '../core/quorate-error.js';
 
 /** The option of every call that runs a callback under a lock. */
@@ -49,10 +48,4 @@ export function onProgress(handle: object, listener: () => void): void {
 export function checkProgressTimeout(ms: unknown): void {
   if (ms === undefined || ms === null || (typeof ms === 'number' && ms > 0)) return;
   throw invalid('progressTimeout must be above 0, in milliseconds', ms);
-}
-
-/** Returns the `progressTimeout` in the options, or Infinity for no limit. Throws INVALID_ARGUMENT. */
-export function progressTimeoutOf(_policy: OptionPolicy, { progressTimeout }: ProgressOptions): number {
-  checkProgressTimeout(progressTimeout);
-  return progressTimeout ?? Infinity;
 }

@@ -306,6 +306,8 @@ export type TxnResult<Then extends Ops, Else extends Ops> =
 
 /** An argument of {@link Txn.require}: a lock, term, cron run, partition or job of this client. */
 export interface Ownership {
+  /** A brand that exists only in the type. Its name is a string, so that the types of two copies of this package match. */
+  readonly '~ownership': true;
   assertHeld(): void;
   /** @internal */
   readonly guards: readonly Guard[];

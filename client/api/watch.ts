@@ -128,7 +128,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     this.#source?.requestProgress();
   }
 
-  /** @internal @hidden Calls `listener` after each reconnect, when the loop has received exactly the events up to `revision`. */
+  /** @internal Calls `listener` after each reconnect, when the loop has received exactly the events up to `revision`. */
   onResumed(listener: (revision: Revision) => void): void {
     this.#onResumed = listener;
   }

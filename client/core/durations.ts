@@ -13,7 +13,6 @@ const PLAUSIBLE_MS_MIN: ReadonlyMap<string, number> = new Map([
   ['checkInterval', WAIT_MS_MIN],
   ['connectTimeout', WAIT_MS_MIN],
   ['expectedDuration', TTL_MS_MIN],
-  ['handoverTimeout', WAIT_MS_MIN],
   ['jobTimeout', WAIT_MS_MIN],
   ['lockDelay', WAIT_MS_MIN],
   ['progressTimeout', TTL_MS_MIN],

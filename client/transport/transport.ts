@@ -101,9 +101,9 @@ export interface Connection {
 export interface Transport {
   /** True if the transport can reach only one cluster, as in a simulation. The client then does not probe endpoints. */
   readonly isSingleCluster?: boolean;
-  /** @internal @hidden True if no load balancer can hold a connection, so that a deadline needs no fresh one. */
+  /** @internal True if no load balancer can hold a connection, so that a deadline needs no fresh one. */
   readonly isDirect?: boolean;
-  /** @internal @hidden True in a test cluster, where a further request would change the runs of recorded seeds. */
+  /** @internal True in a test cluster, where a further request would change the runs of recorded seeds. */
   readonly isSimulated?: boolean;
   /**
    * Returns a new connection to `address` (`host:port`) without doing I/O. Connections do not block each other. With

@@ -58,7 +58,7 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     await holder.semaphore('pool', { permits: 1 }).acquire();
     await holder.rwLock('index').read();
     await keepRequesting(clock, 70_000, async () => {
-      await other.rwLock('index').run('read', () => undefined);
+      await (await other.rwLock('index').read()).release();
       inBackground(other.rwLock('index').write({ timeout }));
       await other.semaphore('pool', { permits: 1 }).acquire({ timeout });
     });
@@ -71,8 +71,8 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
 
   it('counts the deadline of a signal, but no other cancellation, and no standby that closes', async () => {
     const { client, clock, findings } = await startTimedMember();
-    const [holder, other] = [await client('holder'), await client('other')];
-    const queued = holder.mutex('queued', { queue: true });
+    const [holder, other] = [await client('holder', 'shop/', true), await client('other')];
+    const queued = holder.mutex('queued', { keepFor: 1_000 });
     await Promise.all([queued, holder.mutex('late'), holder.mutex('long')].map((mutex) => mutex.acquire()));
     const abortedWith = (reason?: unknown) => {
       const controller = new AbortController();

@@ -138,7 +138,7 @@ describe.runIf(requirePeer('quorate'))('reported work', () => {
 
   it('includes calls that time out in the local queue of a mutex', async () => {
     const { client, clock, findings } = await startTimedMember();
-    const mutex = (await client('app')).mutex('checkout', { queue: true });
+    const mutex = (await client('app', 'shop/', true)).mutex('checkout', { keepFor: 1_000 });
     inBackground(mutex.run(hang));
     for (let step = 0; step < 14; step += 1) {
       inBackground(mutex.run(() => undefined, { timeout: 3_000 }));

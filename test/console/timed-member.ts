@@ -25,8 +25,10 @@ export async function startTimedMember() {
     await Promise.all(clients.map((one) => one.close({ timeout: 0 })));
     await server.stop();
   });
-  const client = async (name: string, namespace = 'shop/'): Promise<Client> => {
-    clients.push(await connect(server, { name, clock, logger: silent, ...(namespace !== '' && { namespace }) }));
+  const client = async (name: string, namespace = 'shop/', waitForOwnLocks = false): Promise<Client> => {
+    clients.push(
+      await connect(server, { name, clock, logger: silent, waitForOwnLocks, ...(namespace !== '' && { namespace }) }),
+    );
     return clients.at(-1) as Client;
   };
   /** Returns a client whose timers and responses stop at `freeze`, as in a process that is killed, or paused until `resume`. */

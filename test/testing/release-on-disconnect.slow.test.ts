@@ -22,7 +22,6 @@ type Hold = (client: Client, work: () => Promise<never>, options: DisconnectOpti
 const RECIPES: Readonly<Record<string, Hold>> = {
   mutex: (client, work, options) => client.mutex('a').run(work, options),
   semaphore: (client, work, options) => client.semaphore('a', { permits: 1 }).run(work, options),
-  'read-write lock': (client, work, options) => client.rwLock('a').run('write', work, options),
   'multi-lock': (client, work, options) => client.multiLock(['a', 'b']).run(work, options),
   election: (client, work, options) => client.election('a').lead(work, options),
   partition: (client, work, options) => client.partitions('a', { count: 1 }).run(work, options),

@@ -58,7 +58,6 @@ type Hold = (client: Client, work: (handle: Handle) => Promise<never>) => Promis
 const RECIPES: Readonly<Record<string, Hold>> = {
   lock: (client, work) => client.mutex('a').run(work, BOTH),
   semaphore: (client, work) => client.semaphore('a', { permits: 1 }).run(work, BOTH),
-  'read-write lock': (client, work) => client.rwLock('a').run('write', work, BOTH),
   'multi-lock': (client, work) => client.multiLock(['a', 'b']).run(work, BOTH),
   term: (client, work) => client.election('a').lead(work, BOTH),
   partition: (client, work) => client.partitions('a', { count: 1 }).run(work, BOTH),
@@ -309,7 +308,7 @@ describe('a holder with both options', () => {
   it.each(['pooled', 'own'])('starts a callback on its %s lease although its renewal is late by then', async (kind) => {
     const { cluster, holder, standby } = await start();
     const options = kind === 'own' ? { lease: await holder.lease.grant({ ttl: TTL_MS, ...BOTH }) } : BOTH;
-    const first = await standby.rwLock('b').write();
+    const first = await standby.mutex('b').acquire();
     const started: string[] = [];
     const calls: Promise<unknown>[] = [];
     for (const name of ['blocking', 'reader']) {
@@ -317,10 +316,10 @@ describe('a holder with both options', () => {
         started.push(name);
         if (name === 'blocking') blockEventLoop(cluster, holder);
       };
-      calls.push(holder.rwLock('b').run('read', work, options));
+      calls.push(holder.locks.request('b', { ...options, mode: 'shared' }, work));
       await cluster.advance(100);
     }
-    calls.push(standby.rwLock('b').run('write', () => void started.push('writer')));
+    calls.push(standby.locks.request('b', () => void started.push('writer')));
     await cluster.advance(100);
     await cluster.advanceUntil(Promise.all([first.release(), ...calls]));
     expect(started).toEqual(['blocking', 'reader', 'writer']);

@@ -8,6 +8,8 @@ import type { Attempt } from './schedule-state.js';
 
 /** The argument of a cron job: its scheduled time and the lock that it runs under. Pass it to {@link Txn.require}. */
 export class CronRun {
+  /** Marks an argument of `txn.require`. It exists only in the type. */
+  declare readonly '~ownership': true;
   /** The scheduled time of this run, regardless of when it really started. */
   readonly scheduledAt: Date;
   /** The attempt number, starting at 1. It is higher if an earlier attempt failed or its instance died. */

@@ -174,7 +174,7 @@ export class Schedules {
     const given = specFrom(options);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
     const { replace = false } = options;
-    const local = localOptionsFrom(this.#deps, options);
+    const local = localOptionsFrom(options);
     if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
@@ -191,7 +191,7 @@ export class Schedules {
   async coordinate(name: string, options: Omit<CronOptions, 'rule'>): Promise<ClusterCron> {
     checkName(name);
     checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
-    const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(this.#deps, options) };
+    const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(options) };
     this.#warn(name, timezoneWarning(policy.timezone));
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));
   }

@@ -1,12 +1,12 @@
 /** Validates the options of a schedule and fills in their defaults. */
-import { type ProgressOptions, progressTimeoutOf } from '../../api/progress.js';
+import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
 import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
 import { checkObject } from '../../core/argument-types.js';
 import { checkInteger } from '../../core/numbers.js';
-import { type NamesOf, type OptionPolicy } from '../../core/option-names.js';
+import type { NamesOf } from '../../core/option-names.js';
 import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
@@ -126,7 +126,7 @@ const EXPECTED_MS_MAX = 365 * DAY_MS;
 const RETRIES_MAX = 100;
 const RULE_LENGTH_MAX = 1_000;
 
-export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions, LocalOptionName>): LocalOptions {
+export function localOptionsFrom(options: Pick<CronOptions, LocalOptionName>): LocalOptions {
   const duration = (name: 'ttl' | 'jobTimeout' | 'expectedDuration', max: number): number | undefined => {
     const ms = options[name] ?? undefined;
     if (ms === undefined || (typeof ms === 'number' && ms > 0 && ms <= max)) return ms;
@@ -135,7 +135,8 @@ export function localOptionsFrom(policy: OptionPolicy, options: Pick<CronOptions
   const ttl = duration('ttl', TTL_MS_MAX) ?? TTL_MS;
   const jobTimeout = duration('jobTimeout', Infinity) ?? Infinity;
   const expectedMs = duration('expectedDuration', EXPECTED_MS_MAX);
-  const limits = { jobTimeout, progressTimeout: progressTimeoutOf(policy, options) };
+  checkProgressTimeout(options.progressTimeout);
+  const limits = { jobTimeout, progressTimeout: options.progressTimeout ?? Infinity };
   checkStopTimeout(options.stopTimeout);
   return {
     terms: { ttl, outageGraceMs: outageGraceOf(options) },

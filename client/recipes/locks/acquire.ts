@@ -63,9 +63,9 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
   readonly endLoop?: EndLoop;
-  /** @internal @hidden */
+  /** @internal */
   readonly backgroundReleases?: BackgroundReleases;
-  /** @internal @hidden */
+  /** @internal */
   readonly reports?: WorkReports;
   /** The client's name, or its host name and process ID. */
   readonly instance: string;
@@ -115,7 +115,7 @@ export interface GrantSpec
   readonly target: GrantKind;
   /** Orders the request after the client's earlier requests for the same lock. */
   readonly turn?: Turn;
-  /** @internal @hidden Replaces the attempts under a lease, for an expiring lock. */
+  /** @internal Replaces the attempts under a lease, for an expiring lock. */
   readonly attempts?: (call: AcquireCall, terms: LeaseTerms) => Promise<Grant | null>;
   /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
   readonly keep?: (grant: GrantArgs, options: AcquireOptions) => boolean;

@@ -75,6 +75,8 @@ const ROLLED_BACK = 'the cluster has lost data, and was rolled back to a state b
 
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
+  /** Marks an argument of `txn.require`. It exists only in the type. */
+  declare readonly '~ownership': true;
   static {
     describeWaits(this, 'grant', { release: 0, handOver: 1, proclaim: 1 }, (self) => self.#args.deps);
   }
@@ -308,22 +310,22 @@ export class Grant implements AsyncDisposable {
     this.#on('forfeit', detail);
   }
 
-  /** @internal @hidden Records the error of the callback, before the release. */
+  /** @internal Records the error of the callback, before the release. */
   noteFailure(error: unknown): void {
     if (this.#isHeld) this.#staleClaim = findStaleClaim(error, this.token);
   }
 
-  /** @internal @hidden Whether the holder still has the lock, so that `forfeit` has an effect. */
+  /** @internal Whether the holder still has the lock, so that `forfeit` has an effect. */
   get canForfeit(): boolean {
     return transition(this.#fate, 'forfeit') !== undefined;
   }
 
-  /** @internal @hidden Calls `callback` when the lock is lost or released. */
+  /** @internal Calls `callback` when the lock is lost or released. */
   whenEnded(callback: () => void): void {
     onAbort(this.#watching.signal, callback);
   }
 
-  /** @internal @hidden Makes `signal` abort when the lock has ended, even by its release. */
+  /** @internal Makes `signal` abort when the lock has ended, even by its release. */
   abortAfterRelease(reason: QuorateError): void {
     this.whenEnded(() => this.#ended.abort(() => reason));
   }
@@ -338,7 +340,7 @@ export class Grant implements AsyncDisposable {
     const { names } = this.#args;
     return JSON.stringify(String(names[0])) + (names.length > 1 ? ` (and ${names.length - 1} more)` : '');
   }
-  /** @internal @hidden The name of the lock as the cluster stores it. For a `multiLock`, that of its first lock. */
+  /** @internal The name of the lock as the cluster stores it. For a `multiLock`, that of its first lock. */
   get firstName(): Buffer {
     return this.#args.names[0] as Buffer;
   }
@@ -418,7 +420,7 @@ export class Grant implements AsyncDisposable {
     return this.#fate === 'unproven' ? this.#asLoss(loss) : withOrigin(loss, originOf(this.#loss));
   }
 
-  /** @internal @hidden Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
+  /** @internal Like `leave`, for a callback's result. During the outage grace, it first waits for the cluster. */
   finish(timeout: number): Promise<QuorateError | undefined> {
     const leave = (): Promise<QuorateError | undefined> => this.leave(timeout);
     const { isInGrace, outage } = this.#lease;
@@ -429,13 +431,13 @@ export class Grant implements AsyncDisposable {
     return waitAtMost(this.#args.deps.clock, outage.waitMs, releasing, this.stopSignal).then(leave);
   }
 
-  /** @internal @hidden Leaves the coming release to `background`, if the lease then proves that the lock is held. */
+  /** @internal Leaves the coming release to `background`, if the lease then proves that the lock is held. */
   releaseThrough(background: BackgroundReleases | undefined): void {
     this.#background = background;
     if (this.#isHeld) this.#lease.refreshProof();
   }
 
-  /** @internal @hidden Not named `lease`, because a grant that is passed as the options of a put must not attach the key. */
+  /** @internal Not named `lease`, because a grant that is passed as the options of a put must not attach the key. */
   get heldOn(): Lease {
     return this.#lease;
   }

@@ -132,7 +132,7 @@ export class Mutex {
     );
   }
 
-  /** @internal @hidden Acquires the lock for `once`. */
+  /** @internal Acquires the lock for `once`. */
   async acquireToRun(options: AcquireOptions, hooks?: AcquireHooks): Promise<Grant> {
     return this.#acquireWith(acquireGrant, options, hooks);
   }

@@ -11,7 +11,7 @@ import { enclosingGrants } from './run-under.js';
 
 export interface LockDeps extends GrantDeps {
   readonly order: RequestOrder;
-  /** @internal @hidden */
+  /** @internal */
   readonly ownedLocks: OwnedLocks;
   /** See `ConnectOptions.waitForOwnLocks`. */
   readonly waitForOwnLocks?: boolean | undefined;

@@ -44,7 +44,7 @@ export type TryRunResult<Result> =
 
 /** The dependencies of a callback under a lock. */
 export interface RunDeps extends Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger' | 'state'> {
-  /** @internal @hidden Absent for `once`, which always waits for its release. */
+  /** @internal Absent for `once`, which always waits for its release. */
   readonly backgroundReleases?: BackgroundReleases;
 }
 

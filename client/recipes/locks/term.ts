@@ -17,6 +17,8 @@ import { reportFailedTerm } from './term-report.js';
 
 /** One period of leadership, which is unrelated to Raft terms. */
 export class Term implements AsyncDisposable {
+  /** Marks an argument of `txn.require`. It exists only in the type. */
+  declare readonly '~ownership': true;
   readonly #grant: Grant;
   /** Only the term of a callback has a `signal` that can abort before the loss. */
   readonly #ending: AbortController | undefined;
@@ -118,7 +120,7 @@ export class Term implements AsyncDisposable {
     this.#ending?.abort(stillHeld('the client is closing'));
   }
   /**
-   * @internal @hidden Traces and reports an error that the callback catches itself. It is a method because the callback
+   * @internal Traces and reports an error that the callback catches itself. It is a method because the callback
    * can come from another copy of this package, which does not know this term.
    */
   recordError(error: unknown, staysCandidate: boolean): void {
@@ -126,7 +128,7 @@ export class Term implements AsyncDisposable {
     if (staysCandidate && this.state !== 'lost') reportFailedTerm(this, error);
   }
   /**
-   * @internal @hidden Aborts the signals after an error of the callback, if its process stays a candidate. Work that the
+   * @internal Aborts the signals after an error of the callback, if its process stays a candidate. Work that the
    * callback has left running must stop before another process can lead.
    */
   abortAfterError(): void {

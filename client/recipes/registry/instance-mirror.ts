@@ -39,7 +39,6 @@ const storedInstance: StandardSchema<unknown, Stored> = {
   },
 };
 
-/** @internal */
 export class InstanceMirror extends Mirror<Stored> {
   readonly #clock: Clock;
   readonly #prefix: string;

@@ -42,7 +42,7 @@ export interface WorkDeps extends RecipeDeps {
   readonly tasks: RunningTasks;
   readonly endLoop: EndLoop;
   readonly state: () => ClientState;
-  /** @internal @hidden */
+  /** @internal */
   readonly reports?: WorkReports;
   /** Names this process to operators. */
   readonly instance: string;

@@ -11,6 +11,8 @@ import { whenConfirmed } from '../runtime/under-lease.js';
 
 /** A partition or job that this process has been given. It works with `txn.require`, `fence` and `fenced`, like a lock. */
 export class Assignment {
+  /** Marks an argument of `txn.require`. It exists only in the type. */
+  declare readonly '~ownership': true;
   /** The fencing token, which is higher than that of every earlier owner of the partition or attempt of the job. */
   readonly token: number;
   readonly #key: string;
@@ -111,7 +113,7 @@ export class Assignment {
     this.stop(reason);
   }
 
-  /** @internal @hidden Stops checking the key after outages, because this process has removed it. */
+  /** @internal Stops checking the key after outages, because this process has removed it. */
   forgetKey(): void {
     this.#forgetHolding?.();
   }

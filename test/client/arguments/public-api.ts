@@ -9,7 +9,7 @@ const METHOD = /^(?: {2}\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n)? {2}(?:static |async 
 function methodsOf(name: string, source: string): string[] {
   const [body = ''] = new RegExp(`^export (abstract )?class ${name}\\b.*?^}`, 'ms').exec(source) ?? [];
   return [...body.matchAll(METHOD)]
-    .filter(([, comment, method]) => method !== 'constructor' && !/@internal(?! @hidden Published)/.test(comment ?? ''))
+    .filter(([, comment, method]) => method !== 'constructor' && !comment?.includes('@internal'))
     .map(([, , method]) => `${name}.${method}`);
 }
 

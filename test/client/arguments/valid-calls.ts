@@ -175,7 +175,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       mirror: ['k', { ...CALL, ...TYPED, maxKeys: undefined }],
       config: ['k', value, { ...CALL, default: 1, codec: undefined }],
       registry: [name, {}],
-      partitions: [name, { count: 1, ...unset('rebalanceDelay stopTimeout handoverTimeout') }],
+      partitions: [name, { count: 1, ...unset('rebalanceDelay stopTimeout') }],
       queue: [name, { ...TYPED, maxDepth: undefined }],
       feed: [name, { prefix: 'k' }],
       watch: [RANGE, WATCH],

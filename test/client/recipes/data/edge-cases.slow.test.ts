@@ -86,7 +86,7 @@ describe('Transaction.require (makes a commit depend on holding a lock)', () => 
 
     it('rejects with FENCED and does not retry if the lock was lost without the client noticing', async () => {
       const lock = await client.mutex('m').acquire();
-      const unaware = { guards: lock.guards, assertHeld: () => undefined };
+      const unaware = { '~ownership': true, guards: lock.guards, assertHeld: () => undefined } as const;
       await lock.release();
       let attempts = 0;
       const committing = client.transact((tx) => {

@@ -374,7 +374,7 @@ describe('a transaction', () => {
     const done = await one.txn().require(lock).then(put(name, 'v'), get(name)).commit();
     expect(done.ok && done.results[1]?.text()).toBe('v');
     // Bypass the client's own check, so that the cluster has to reject the stale grant.
-    const held = { token: lock.token, guards: lock.guards, assertHeld: nothing };
+    const held = { '~ownership': true, token: lock.token, guards: lock.guards, assertHeld: nothing } as const;
     await lock.release();
     expect(await codeOf(one.txn().require(lock).then(put(name, 'w')).commit())).toBe('GRANT_LOST');
     expect(await codeOf(two.txn().require(held).then(put(name, 'w')).commit())).toBe('FENCED');

@@ -63,7 +63,7 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
     await client.txn().require(hung).then(put('last', '')).commit();
     expect(await startsIn(1_000)).toBe(1);
     expect(() => hung.assertHeld()).toThrow('GRANT_LOST');
-    const stale = { assertHeld: () => undefined, guards: hung.guards };
+    const stale = { '~ownership': true, assertHeld: () => undefined, guards: hung.guards } as const;
     expect(await errorOf(cluster, client.txn().require(stale).then(put('late', '')).commit())).toMatchObject({
       code: 'FENCED',
     });

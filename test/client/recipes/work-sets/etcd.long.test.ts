@@ -88,7 +88,7 @@ describe.each(['etcd 3.4', 'etcd'] as const)('a work set on %s', (program) => {
     expect(changed.token).toBeGreaterThan(itemOf('t1').token);
     await expect.poll(() => ['t0', 't1', 't2'].map((key) => itemOf(key).signal.aborted)).toEqual([false, true, true]);
     expect(await admin.txn().require(changed).then(put('out', '')).commit()).toMatchObject({ ok: true });
-    const stale = { assertHeld: () => undefined, guards: itemOf('t1').guards };
+    const stale = { '~ownership': true, assertHeld: () => undefined, guards: itemOf('t1').guards } as const;
     await expect(admin.txn().require(stale).then(put('out', '')).commit()).rejects.toMatchObject({ code: 'FENCED' });
     expect(await set.status('t1')).toMatchObject({ state: 'running', owner: 'a', address: 'http://a' });
     expect(await set.status('t2')).toBeNull();

@@ -40,7 +40,7 @@ describe('an item of a work set', () => {
     expect(await kv.count({ prefix: 'work-sets/connectors/owners/' })).toBe(0);
     await change(kv.put('tenants/acme', '1'));
     expect(items[1]?.token).toBeGreaterThan(first.token);
-    const stale = { assertHeld: () => undefined, guards: first.guards };
+    const stale = { '~ownership': true, assertHeld: () => undefined, guards: first.guards } as const;
     await expect(client.txn().require(stale).then(put('out', '')).commit()).rejects.toMatchObject({ code: 'FENCED' });
   });
 

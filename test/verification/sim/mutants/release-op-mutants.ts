@@ -95,13 +95,13 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
   {
     name: 'release op split without a release',
     focus: NARROW.SPLIT_RELEASE_OPS,
-    hazard: 'The lock stays held on an older cluster.',
+    hazard: 'A lock with keepFor stays held.',
     replacements: [{ file: RELEASES, find: 'results, isSplit: true }', replace: 'results }' }],
   },
   {
     name: 'release op split without a guard',
     focus: NARROW.SPLIT_RELEASE_OPS,
-    hazard: 'On an older cluster, a former holder still writes.',
+    hazard: 'A former holder of a lock with keepFor still writes.',
     replacements: [{ file: RELEASES, find: '.filter(isNew)]', replace: '.filter(isNew).slice(0, 0)]' }],
   },
 ];
