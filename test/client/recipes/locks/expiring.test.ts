@@ -125,7 +125,8 @@ describe('an expiring lock', () => {
       .catch(() => undefined);
     await advanceExactly(cluster, 1_600);
     const { held, pending } = await rival.locks.query({ name: 'a' });
-    expect(held).toMatchObject([{ owner, remainingMs: expect.closeTo(3_400, -2) }]);
+    // The duration starts a little after the grant, so that it never ends early.
+    expect(held).toMatchObject([{ owner, remainingMs: expect.closeTo(3_450, -2) }]);
     expect(pending).toEqual([{ name: 'a', mode: 'exclusive', clientId: 'rival', owner: 'next' }]);
     expect([await releaseLock(rival, 'b', { owner }), isHeld('b')]).toEqual([true, false]);
   });
