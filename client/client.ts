@@ -250,7 +250,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a mutex that acquires all `names` atomically. It cannot deadlock, whatever the order of the names. */
   multiLock(names: readonly string[]): Mutex {
-    checkOptions(this.#deps, 'client.multiLock', arguments[1], {});
+    checkOptions('client.multiLock', arguments[1], {});
     if (typeof names?.map !== 'function') throw invalid('the names of a multiLock must be an array', names);
     const stored = names.map((name) => this.#nameOf('mutex', name));
     return new Mutex(this.#grants, stored);
@@ -258,31 +258,31 @@ export class Client implements AsyncDisposable {
 
   /** Returns a read-write lock. It does not exclude `locks.request`, `mutex` or `multiLock` of the same name. */
   rwLock(name: string): RwLock {
-    checkOptions(this.#deps, 'client.rwLock', arguments[1], {});
+    checkOptions('client.rwLock', arguments[1], {});
     return new RwLock(this.#grants, this.#nameOf('rwLock', name));
   }
 
   /** Returns a counting semaphore. Every client must use the same `permits` for a name. */
   semaphore(name: string, options: { readonly permits: number }): Semaphore {
-    checkOptions(this.#deps, 'client.semaphore', options, { permits: true });
+    checkOptions('client.semaphore', options, { permits: true });
     return new Semaphore(this.#grants, this.#nameOf('semaphore', name), options?.permits);
   }
 
   /** Returns a barrier: `enter` blocks until `count` participants have entered. */
   barrier(name: string): Barrier {
-    checkOptions(this.#deps, 'client.barrier', arguments[1], {});
+    checkOptions('client.barrier', arguments[1], {});
     return new Barrier({ ...this.#recipeDeps, watch: this.#watchWait }, name);
   }
 
   /** Returns a latch that opens when all participants have counted down. Clients must list the same participants. */
   latch(name: string, participants: readonly string[]): Latch {
-    checkOptions(this.#deps, 'client.latch', arguments[2], {});
+    checkOptions('client.latch', arguments[2], {});
     return new Latch({ ...this.#recipeDeps, watch: this.#watchWait }, name, participants);
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
   election(name: string): Election {
-    checkOptions(this.#deps, 'client.election', arguments[1], {});
+    checkOptions('client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
     const { observe, admin } = this.#deps;
     const open = (): ObserveStream => new ObserveStream(stored, observe, () => readHolders(admin.rpc, stored));
@@ -303,7 +303,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a counter that all clients share. */
   counter(name: string): Counter {
-    checkOptions(this.#deps, 'client.counter', arguments[1], {});
+    checkOptions('client.counter', arguments[1], {});
     return new Counter({ ...this.#recipeDeps, watch: this.#watchLoop }, keyOf('counter', name));
   }
 
@@ -381,7 +381,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns the registry of a service, in which instances register and clients find them. Each name has one object. */
   registry(service: string): Registry {
-    checkOptions(this.#deps, 'client.registry', arguments[1], {});
+    checkOptions('client.registry', arguments[1], {});
     const known = this.#registries.get(service);
     if (known !== undefined) return known;
     if (this.#registries.size >= REGISTRIES_MAX)
@@ -411,7 +411,7 @@ export class Client implements AsyncDisposable {
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     options ??= {};
-    checkOptions(this.#deps, 'client.watch', options, WATCH_OPTIONS);
+    checkOptions('client.watch', options, WATCH_OPTIONS);
     return this.#openWatch(range, options, 'loop');
   }
 
@@ -421,14 +421,14 @@ export class Client implements AsyncDisposable {
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
     if (options === undefined) throw invalidArgument('client.keyspace needs options such as { value: schema }');
-    checkOptions(this.#deps, 'client.keyspace', options, { value: true, key: true, codec: true });
-    checkStringName(this.#deps, 'the prefix of a keyspace', prefix);
-    return new Keyspace(this.kv, this.#watchLoop, prefix, options, this.#deps);
+    checkOptions('client.keyspace', options, { value: true, key: true, codec: true });
+    checkStringName('the prefix of a keyspace', prefix);
+    return new Keyspace(this.kv, this.#watchLoop, prefix, options);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
   status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
-    checkOptions(this.#deps, 'client.status', options, { signal: true });
+    checkOptions('client.status', options, { signal: true });
     return this.#deps.board.listen(options.signal);
   }
 

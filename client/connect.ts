@@ -47,13 +47,12 @@ import { WatchStream, type WatchStreamOptions } from './calls/stream/watch-strea
 import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.js';
 import { describeWrongPort } from './calls/wrong-port.js';
 import { isRecord, wrongType } from './core/argument-types.js';
-import { warnIfSeconds } from './core/durations.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
 import type { Revision } from './core/ids.js';
 import { LoadControl } from './core/load-control.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { checkOptions, findUnknownOptions, type OptionPolicy, rejectAll, rejectUnshared } from './core/option-names.js';
+import { checkOptions, type KnownOptions } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
@@ -99,12 +98,8 @@ function isOptions(target: unknown): target is OptionsFirst<object> {
 }
 
 /** Rejects unknown options: with a misspelled `endpoints`, the client would use the cluster in the environment. */
-function splitTarget(
-  method: string,
-  given: OptionsFirst<object>,
-  known: Record<string, true>,
-): [Target | undefined, object] {
-  findUnknownOptions(method, given, { endpoints: true, ...known }, rejectAll);
+function splitTarget(method: string, given: OptionsFirst<object>, known: KnownOptions): [Target | undefined, object] {
+  checkOptions(method, given, { endpoints: true, ...known });
   const { endpoints, ...options } = given;
   return [endpoints, options];
 }
@@ -226,8 +221,7 @@ export function createAdmin(
   if (options === OMITTED && isOptions(target))
     return createAdmin(...splitTarget('createAdmin', target, ADMIN_OPTIONS));
   options ??= {};
-  // The options that this tolerates are reported with those of `connect`.
-  findUnknownOptions('createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
+  checkOptions('createAdmin', options, ADMIN_OPTIONS);
   if (target === undefined) {
     const { endpoints, ...settings } = readEnvironment(options);
     return createAdmin(endpoints, { ...settings, ...options });
@@ -269,7 +263,7 @@ export interface SharedDeps
   extends SessionCallerOptions,
     AdminRpcDeps,
     Connectivity,
-    Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions' | 'waitForOwnLocks'> {
+    Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'waitForOwnLocks'> {
   /** See `Transport.isSimulated`. */
   readonly isSimulated: boolean;
   readonly tokenMonitor: TokenMonitor;
@@ -298,7 +292,8 @@ function createDeps(
   options: WithPasswordFile<ConnectOptions>,
   memberEnded?: Promise<unknown>,
 ): SharedDeps {
-  const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth, strictOptions } = options;
+  checkOptions('connect', options, CONNECT_OPTIONS);
+  const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth } = options;
   const { clock = systemClock, logger: given = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
   checkMs('connectTimeout', connectTimeout);
@@ -307,11 +302,8 @@ function createDeps(
   const random = clientRandom(options.random, { below: randomInt });
   const { addresses, isSecure } = parseEndpoints(endpoints, invalidArgument);
   const tls = tlsOf(options.tls ?? isSecure);
-  const policy: OptionPolicy = { logger, strictOptions };
-  checkOptions(policy, 'connect', options, CONNECT_OPTIONS);
-  warnIfSeconds(logger, 'connect', 'timeout', timeoutMs);
-  checkOptions(policy, 'auth', auth, AUTH_OPTIONS);
-  checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
+  checkOptions('auth', auth, AUTH_OPTIONS);
+  if (typeof options.tls === 'object') checkOptions('tls', options.tls, TLS_OPTIONS);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport: Transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
   const loaded = auth && loadCredentials(auth, logger);
@@ -358,7 +350,6 @@ function createDeps(
     clock,
     random,
     logger,
-    strictOptions,
     waitForOwnLocks: options.waitForOwnLocks,
     memberEnded,
     instance,

@@ -14,7 +14,7 @@ import {
 } from './connect.js';
 import { ConnectFailures } from './connect-failures.js';
 import { invalid } from './core/numbers.js';
-import { findUnknownOptions, type NamesOf, rejectAll } from './core/option-names.js';
+import { checkOptions, type NamesOf } from './core/option-names.js';
 import { messageOf, QuorateError } from './core/quorate-error.js';
 import { silentLogger } from './lib/logger.js';
 import { TlsMaterial } from './transport/tls-credentials.js';
@@ -46,7 +46,7 @@ export function createClient(options: WithPasswordFile<CreateClientOptions> = {}
     // The message omits a string, which could contain a password.
     throw invalid('createClient takes an object such as { endpoints }', options === null ? null : typeof options);
   }
-  findUnknownOptions('createClient', options, CREATE_CLIENT_OPTIONS, rejectAll);
+  checkOptions('createClient', options, CREATE_CLIENT_OPTIONS);
   const { endpoints: given, ...own } = options;
   const { endpoints, ...environment } = given === undefined ? readEnvironment(own) : { endpoints: given };
   const settings: WithPasswordFile<ConnectOptions> = { ...environment, ...own };

@@ -25,7 +25,9 @@ export const entryPoints: readonly EntryPoint[] = [
 ];
 
 /** The entry points of `@quorate/client`. */
-export const clientEntryPoints: readonly EntryPoint[] = entryPoints.filter(({ module }) => /^(client|proto)\//.test(module));
+export const clientEntryPoints: readonly EntryPoint[] = entryPoints.filter(({ module }) =>
+  /^(client|proto)\//.test(module),
+);
 
 /** The messages of the log, the disk and the peers, which `./proto/*` would otherwise export. */
 export const INTERNAL_PROTOS = './proto/quorate/internal/*';

@@ -1,7 +1,7 @@
 /** The test cluster: creates its members and clients, and applies faults to them. api.ts documents each method. */
 import { loadServices } from '../client/admin/services.js';
 import { checkBoolean, checkInteger, invalid } from '../client/core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
+import { checkOptions, type NamesOf } from '../client/core/option-names.js';
 import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
 import { checkInstalledNodeCron } from '../client/recipes/cron/installed-node-cron.js';
 import { loadParser } from '../client/recipes/cron/rule-parser.js';
@@ -111,7 +111,7 @@ export class VirtualCluster implements TestCluster {
 
   private constructor(options: TestClusterOptions) {
     if (typeof options !== 'object' || options === null) throw invalid('the options must be an object', options);
-    checkOptions(DEFAULT_POLICY, 'testCluster', options, OPTIONS, rejectAll);
+    checkOptions('testCluster', options, OPTIONS);
     const { members = 3, seed = 1, startsAt = new Date(WALL_START), stallTimeout = STALL_MS } = options;
     checkInteger('members', members, 1, MEMBERS_MAX);
     checkInteger('seed', seed, 0);
@@ -213,7 +213,7 @@ export class VirtualCluster implements TestCluster {
     work: PromiseLike<Result>,
     options: { readonly timeLimit?: number } = {},
   ): Promise<Result> {
-    checkOptions(DEFAULT_POLICY, 'cluster.advanceUntil', options, { timeLimit: true }, rejectAll);
+    checkOptions('cluster.advanceUntil', options, { timeLimit: true });
     return this.scheduler.advanceUntil(
       checkedPromise(work),
       checkedSpan('timeLimit', options.timeLimit ?? TIME_LIMIT_MS),
@@ -228,7 +228,7 @@ export class VirtualCluster implements TestCluster {
   /** See the function `trackCalls`. */
   trackCalls<Dependency extends object>(dependency: Dependency, options: TrackCallsOptions<Dependency>): Dependency {
     this.scheduler.assertOpen();
-    checkOptions(DEFAULT_POLICY, 'trackCalls', options, { close: true }, rejectAll);
+    checkOptions('trackCalls', options, { close: true });
     if (Object(dependency) !== dependency) throw invalid('trackCalls needs an object or a function', dependency);
     if (dependency instanceof Promise) throw invalidArgument('trackCalls got a promise: await it, or pass it to track');
     if (Object.isFrozen(dependency)) throw invalidArgument('trackCalls cannot wrap a frozen object: pass a copy');
@@ -285,7 +285,7 @@ export class VirtualCluster implements TestCluster {
   }
 
   dropNextReply(client: Client | string, options: { readonly isolateFor?: number } = {}): void {
-    checkOptions(DEFAULT_POLICY, 'cluster.dropNextReply', options, { isolateFor: true }, rejectAll);
+    checkOptions('cluster.dropNextReply', options, { isolateFor: true });
     this.loseNextReply(client, checkedSpan('isolateFor', options.isolateFor ?? 0));
   }
 
@@ -307,7 +307,7 @@ export class VirtualCluster implements TestCluster {
 
   /** See the function `deploy`. */
   deploy(name: string, options: { readonly overlap?: number }): void {
-    checkOptions(DEFAULT_POLICY, 'deploy', options, { overlap: true }, rejectAll);
+    checkOptions('deploy', options, { overlap: true });
     const found = this.#find(name);
     if (found instanceof MemberHost || !this.instances.has(found.name))
       throw invalid('only instances from spawn can be deployed', found.name);
@@ -405,7 +405,7 @@ export class VirtualCluster implements TestCluster {
 
   #checkNewClient(method: string, name: string, options: TestClientOptions): void {
     this.scheduler.assertOpen();
-    checkOptions(DEFAULT_POLICY, `cluster.${method}`, options, CLIENT_OPTIONS, rejectAll);
+    checkOptions(`cluster.${method}`, options, CLIENT_OPTIONS);
     if (typeof name !== 'string' || name === '') throw invalid('a client needs a name', name);
     const old = this.clients.get(name);
     const isLive = old !== undefined && !old.process.isEnded && old.client?.state !== 'closed';

@@ -1,6 +1,6 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
 import { checkBoolean, checkInteger, invalid } from '../client/core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
+import { checkOptions, type NamesOf } from '../client/core/option-names.js';
 import type { ExploreOptions, ExploreReport, TestCluster } from './api.js';
 import { checkedSpan, TIME_LIMIT_MS } from './cluster.js';
 import { ScenarioError, TestClusterError } from './errors.js';
@@ -101,7 +101,7 @@ export async function runSeeds(
 
 function checkArguments(options: ExploreOptions, scenario: unknown): void {
   if (typeof options !== 'object' || options === null) throw invalid('the options must be an object', options);
-  checkOptions(DEFAULT_POLICY, 'explore', options, OPTIONS, rejectAll);
+  checkOptions('explore', options, OPTIONS);
   if (typeof scenario !== 'function') throw invalid('the scenario must be a function', scenario);
   const { faults = [], timeLimit = TIME_LIMIT_MS, replay } = options;
   checkedSpan('timeLimit', timeLimit);

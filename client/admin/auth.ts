@@ -84,7 +84,7 @@ export class Users {
       options,
     );
     if (response.noPassword === true)
-      this.#rpc.policy.logger.warn(`the user ${JSON.stringify(name)} was added without a password, and still has none`);
+      this.#rpc.logger.warn(`the user ${JSON.stringify(name)} was added without a password, and still has none`);
   }
 
   /** Grants a role to a user. Throws ROLE_NOT_FOUND. */

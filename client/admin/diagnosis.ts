@@ -1,7 +1,8 @@
+import { checkOptions } from '../core/option-names.js';
 import type { LookResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { type LeaseId, leaseIdFrom } from '../core/ids.js';
 import { checkInteger, invalid, UINT32_MAX } from '../core/numbers.js';
-import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc, checkAdminOptions } from './rpc.js';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
 import { diagnosisService } from './services.js';
 import { parseId, plain, type ResponseHeader } from './values.js';
 
@@ -185,7 +186,7 @@ export class Diagnosis {
    * `events` is the number of events per member (default: 0, at most 500).
    */
   async collect(options: AdminCallOptions & { readonly events?: number } = {}): Promise<readonly CollectedMember[]> {
-    checkAdminOptions(this.#rpc, 'admin.diagnosis.collect', options, { ...ADMIN_CALL_OPTIONS, events: true });
+    checkOptions('admin.diagnosis.collect', options, { ...ADMIN_CALL_OPTIONS, events: true });
     const { events: eventsLimit = 0, ...call } = options;
     checkInteger('events', eventsLimit, 0, 500);
     const { response } = await this.#rpc.read(await diagnosisService(), 'collect', { eventsLimit }, call);
@@ -200,7 +201,7 @@ export class Diagnosis {
   async events(
     options: AdminCallOptions & { readonly after?: number; readonly limit?: number } = {},
   ): Promise<readonly ClusterEvent[]> {
-    checkAdminOptions(this.#rpc, 'admin.diagnosis.events', options, {
+    checkOptions('admin.diagnosis.events', options, {
       ...ADMIN_CALL_OPTIONS,
       after: true,
       limit: true,

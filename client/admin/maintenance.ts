@@ -1,9 +1,9 @@
 import { formatId } from '#common/format.js';
 import type { CallOptions } from '../calls/caller.js';
 import { checkInteger, invalid } from '../core/numbers.js';
-import { CALL_OPTIONS } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import type { Stream } from '../transport/transport.js';
-import { type AdminCallOptions, type AdminRpc, checkAdminOptions } from './rpc.js';
+import type { AdminCallOptions, AdminRpc } from './rpc.js';
 import { maintenanceService } from './services.js';
 import { parseId, plain, type ResponseHeader } from './values.js';
 
@@ -68,13 +68,13 @@ export class Maintenance {
 
   /** Makes the member at `endpoint` release unused disk space. Quorate works in the background; etcd blocks until done. */
   async defragment(endpoint: string, options: CallOptions = {}): Promise<void> {
-    checkAdminOptions(this.#rpc, 'admin.maintenance.defragment', options, CALL_OPTIONS);
+    checkOptions('admin.maintenance.defragment', options, CALL_OPTIONS);
     await this.#rpc.write(await maintenanceService(), 'defragment', {}, at(endpoint, options));
   }
 
   /** Hashes a member's key history up to `revision` (default: its latest). Throws COMPACTED or FUTURE_REVISION. */
   async hash(endpoint: string, options: CallOptions & { readonly revision?: number } = {}): Promise<HistoryHash> {
-    checkAdminOptions(this.#rpc, 'admin.maintenance.hash', options, { ...CALL_OPTIONS, revision: true });
+    checkOptions('admin.maintenance.hash', options, { ...CALL_OPTIONS, revision: true });
     const { revision = 0 } = options;
     checkInteger('revision', revision, 0);
     const request = { revision: BigInt(revision) };

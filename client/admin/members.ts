@@ -1,9 +1,10 @@
+import { checkOptions } from '../core/option-names.js';
 import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
 import { formatId } from '#common/format.js';
 import { addressOf } from '#common/endpoints.js';
 import { checkBoolean, invalid } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc, checkAdminOptions } from './rpc.js';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
 import { clusterService, maintenanceService } from './services.js';
 import { parseId } from './values.js';
 
@@ -60,7 +61,7 @@ export class Members {
     peerUrls: readonly string[],
     options: AdminCallOptions & { readonly learner?: boolean } = {},
   ): Promise<{ readonly member: Member; readonly members: readonly Member[] }> {
-    checkAdminOptions(this.#rpc, 'admin.members.add', options, { ...ADMIN_CALL_OPTIONS, learner: true });
+    checkOptions('admin.members.add', options, { ...ADMIN_CALL_OPTIONS, learner: true });
     const { learner: isLearner = false, ...call } = options;
     checkBoolean('learner', isLearner);
     const request = { peerURLs: checkedUrls(peerUrls), isLearner };

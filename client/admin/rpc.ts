@@ -1,4 +1,5 @@
 /** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
+import type { LoggerDeps, Logger } from '../lib/logger.js';
 import { parseGivenAddress } from '#common/endpoints.js';
 import { callError, failoverCodes } from '../calls/call-faults.js';
 import type { CallerOptions, CallOptions } from '../calls/caller.js';
@@ -9,7 +10,7 @@ import { checkObject } from '../core/argument-types.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
 import { describeTimeout } from '../calls/timeout-errors.js';
-import { checkOptions, type OptionPolicy, rejectUnshared } from '../core/option-names.js';
+import { checkOptions } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { CallStatus, Connection, Stream } from '../transport/transport.js';
@@ -48,7 +49,7 @@ export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
 ) => Promise<{ readonly response: ResponseOf<Service['methods'][Name]>; readonly endpoint: string }>;
 
 export interface AdminRpcDeps
-  extends OptionPolicy,
+  extends LoggerDeps,
     Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
   readonly connections: ConnectionManager;
   readonly usesTls?: boolean;
@@ -89,8 +90,8 @@ export class AdminRpc {
   }
 
   /** @internal */
-  get policy(): OptionPolicy {
-    return this.#deps;
+  get logger(): Logger {
+    return this.#deps.logger;
   }
 
   /** Makes a call that changes nothing. Without `endpoint`, it retries transient failures until the timeout. */
@@ -143,7 +144,7 @@ export class AdminRpc {
   }
 
   #checked(options: AdminCallOptions): AdminCallOptions & { readonly deadlineAt: number } {
-    checkAdminOptions(this, 'this admin call', options, ADMIN_CALL_OPTIONS);
+    checkOptions('this admin call', options, ADMIN_CALL_OPTIONS);
     const { signal, timeout = this.#deps.timeoutMs, endpoint: given } = options;
     if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw invalid('signal must be an AbortSignal', signal);
@@ -329,8 +330,4 @@ function summarize(errors: readonly QuorateError[]): QuorateError {
     error.detail.includes(`${error.member}: `) ? error.detail : `${error.member}: ${error.detail || error.message}`,
   );
   return new QuorateError(code, { detail: [...new Set(reasons)].join('; '), member, outcome: 'notApplied' });
-}
-
-export function checkAdminOptions(rpc: AdminRpc, method: string, options: unknown, known: Record<string, true>): void {
-  checkOptions(rpc.policy, method, options, known, rejectUnshared());
 }

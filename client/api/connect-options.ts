@@ -11,7 +11,7 @@ import type { TlsOptions } from '../transport/tls-credentials.js';
 import type { Transport } from '../transport/transport.js';
 import type { Bytes } from '../wire/bytes.js';
 
-/** Options of `connect`. An unknown option is logged as a warning, unless `strictOptions` is set. */
+/** Options of `connect`. An unknown option throws INVALID_ARGUMENT. */
 export interface ConnectOptions {
   /** Prefix that the client adds to all keys and lock names, and strips from results. `admin` ignores it. Default: none. */
   readonly namespace?: Bytes;
@@ -27,11 +27,8 @@ export interface ConnectOptions {
   readonly connectTimeout?: number;
   /** Receives the client's log messages. Default: warnings and errors become process warnings of type QuorateWarning. */
   readonly logger?: Logger;
-  /**
-   * Makes `connect` and this client's methods reject with INVALID_ARGUMENT the unknown options that they otherwise ignore
-   * with one warning per name. Options of `put`, `get` and `del` are checked by `commit`. Default: false.
-   */
-  readonly strictOptions?: boolean;
+  /** Has no effect: options are always checked. `false` throws INVALID_ARGUMENT. */
+  readonly strictOptions?: true;
   /**
    * Makes mutexes, read-write locks and `@WithLock` wait for a lock that this process holds, as `client.locks` does,
    * instead of rejecting with GRANT_OWNED. A suspected self-deadlock logs a warning after 3 seconds. Default: false.
@@ -98,23 +95,14 @@ export const AUTH_OPTIONS: NamesOf<Login & Pick<FileCredentials, 'passwordFile'>
 };
 
 /** Validates the options that would otherwise throw in a background callback, where the user cannot catch the error. */
-export function checkTypes({
-  logger,
-  name,
-  random,
-  signal,
-  strictOptions = false,
-  waitForOwnLocks = false,
-}: WithPasswordFile<ConnectOptions>): void {
+export function checkTypes({ logger, name, random, strictOptions = true }: WithPasswordFile<ConnectOptions>): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);
   if (name !== undefined && typeof name !== 'string') throw invalidArgument('name must be text');
   if (random?.ids !== undefined && typeof random.ids?.below !== 'function')
     throw invalidArgument('random.ids has no method below');
-  if (typeof strictOptions !== 'boolean') throw invalidArgument('strictOptions must be true or false');
-  if (typeof waitForOwnLocks !== 'boolean') throw invalidArgument('waitForOwnLocks must be true or false');
-  if (signal === undefined || typeof signal?.addEventListener === 'function') return;
-  throw invalidArgument('signal must be an AbortSignal: pass controller.signal, not the controller');
+  if (strictOptions !== true)
+    throw invalidArgument('strictOptions cannot be turned off: remove it, and correct the calls that fail');
 }
 
 export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undefined {

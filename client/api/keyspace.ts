@@ -1,6 +1,5 @@
 import { checkMethod, wrongType } from '../core/argument-types.js';
 import type { LeaseId, Revision } from '../core/ids.js';
-import { DEFAULT_POLICY, type OptionPolicy, warnOrThrow } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -126,18 +125,10 @@ export class Keyspace<Input, Output, Key> {
   readonly #prefix: string;
   readonly #values: TypedValues<Input, Output>;
   readonly #keys: KeyCodec<Key>;
-  readonly #policy: OptionPolicy;
 
   /** @internal */
-  constructor(
-    kv: Kv,
-    watch: OpenWatch,
-    prefix: string,
-    options: KeyspaceOptions<Input, Output, Key>,
-    policy = DEFAULT_POLICY,
-  ) {
+  constructor(kv: Kv, watch: OpenWatch, prefix: string, options: KeyspaceOptions<Input, Output, Key>) {
     const { value, key, codec } = options;
-    this.#policy = policy;
     this.#kv = kv;
     this.#watch = watch;
     this.#prefix = prefix;
@@ -280,20 +271,14 @@ export class Keyspace<Input, Output, Key> {
   #withoutValues(): Keyspace<Input, undefined, Key> {
     const value = { '~standard': { version: 1, vendor: 'quorate', validate: () => ({ value: undefined }) } } as const;
     const codec = { encode: () => '', decode: () => undefined };
-    return new Keyspace<Input, undefined, Key>(
-      this.#kv,
-      this.#watch,
-      this.#prefix,
-      { value, codec, key: this.#keys },
-      this.#policy,
-    );
+    return new Keyspace<Input, undefined, Key>(this.#kv, this.#watch, this.#prefix, { value, codec, key: this.#keys });
   }
 
   /** An unreadable value is still written by default, because its readers may use another schema. */
   #encode(value: Input): Promise<Bytes> {
     return this.#values.encode(value, ({ code, detail, cause }) => {
       const error = new QuorateError(code, { detail: `keyspace ${JSON.stringify(this.#prefix)}: ${detail}`, cause });
-      warnOrThrow(this.#policy, 'keyspace value', error);
+      throw error;
     });
   }
 
@@ -309,7 +294,7 @@ export class Keyspace<Input, Output, Key> {
     const encoded = this.#keys.encode(key);
     if (typeof encoded !== 'string') {
       const error = invalidArgument(`a key of a keyspace must be encoded as a string, not ${typeof encoded}`);
-      warnOrThrow(this.#policy, 'keyspace key', error);
+      throw error;
     }
     return `${this.#prefix}${encoded}`;
   }

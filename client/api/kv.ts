@@ -2,16 +2,8 @@ import { checkObject, wrongType } from '../core/argument-types.js';
 import type { Revision } from '../core/ids.js';
 import { describeTimeout, describeTimeouts, runCallback } from '../calls/timeout-errors.js';
 import { checkInteger } from '../core/numbers.js';
-import {
-  CALL_OPTIONS,
-  checkOptions,
-  hasLeaseRevision,
-  losesDataInDelete,
-  losesDataInPut,
-  type NamesOf,
-  type OptionFilter,
-  rejectUnshared,
-} from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type KnownOptions, type NamesOf } from '../core/option-names.js';
+import type { OptionName } from '../core/option-types.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
@@ -40,11 +32,9 @@ import {
   cmp,
   type Condition,
   get,
-  MISLEADING_IN_ADD,
   Op,
   putFields,
   type PutOptions,
-  REJECTED_IN_APPEND,
   ttlOf,
   Txn,
 } from './txn.js';
@@ -167,8 +157,7 @@ export class Kv {
   list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
     return this.#call(() => {
       this.#checkOptions('list', options, LIST_OPTIONS);
-      const fields = hasLeaseRevision(options) ? { ...options, revision: undefined } : options;
-      return this.#requests.range(range, consistencyOf(options), fields);
+      return this.#requests.range(range, consistencyOf(options), options);
     }, options);
   }
 
@@ -236,7 +225,7 @@ export class Kv {
    */
   put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
     try {
-      this.#checkOptions('put', options, PUT_OPTIONS, losesDataInPut);
+      this.#checkOptions('put', options, PUT_OPTIONS);
       const ttl = ttlOf(options);
       if (ttl === undefined) return this.#caller.call(this.#requests.put(key, value, putFields(options)), options);
       const { prevKv } = options;
@@ -260,7 +249,7 @@ export class Kv {
    * ```
    */
   async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
-    this.#checkOptions('add', options, KV_ADD_OPTIONS, rejectUnshared(MISLEADING_IN_ADD));
+    this.#checkOptions('add', options, KV_ADD_OPTIONS);
     const { signal, timeout = this.#deps.timeoutMs } = options;
     const left = timeLeft(this.#deps.clock, { signal, timeout });
     try {
@@ -288,7 +277,7 @@ export class Kv {
    * ```
    */
   async append(prefix: Bytes, value: Bytes, options: AppendOptions & CallOptions = {}): Promise<AppendResult> {
-    this.#checkOptions('append', options, { ...APPEND_OPTIONS, ...CALL_OPTIONS }, REJECTED_IN_APPEND);
+    this.#checkOptions('append', options, { ...APPEND_OPTIONS, ...CALL_OPTIONS });
     const { lease, ttl } = options;
     return this.#runAlone(append(prefix, value, { ttl, ...(lease !== undefined && { lease }) }), options);
   }
@@ -300,7 +289,7 @@ export class Kv {
   /** Atomically deletes a key or a range of keys. With `prevKv`, the result includes the deleted entries. */
   delete(range: KeyRange, options: { readonly prevKv?: boolean } & CallOptions = NONE): Promise<DeleteResult> {
     return this.#call(() => {
-      this.#checkOptions('delete', options, DELETE_OPTIONS, losesDataInDelete);
+      this.#checkOptions('delete', options, DELETE_OPTIONS);
       return this.#requests.delete(range, options.prevKv ?? false);
     }, options);
   }
@@ -312,7 +301,7 @@ export class Kv {
     next: Bytes,
     options: LeaseOptions & CallOptions = {},
   ): Promise<SwapResult> {
-    checkOptions(this.#deps, 'client.kv.compareAndSwap', options, SWAP_OPTIONS);
+    checkOptions('client.kv.compareAndSwap', options, SWAP_OPTIONS);
     const { ok, revision, results } = await new Txn(this.#deps)
       .if(toCondition(key, expected))
       .then(new Op<PutResult>({ kind: 'put', key, value: next, options: putFields(options) }, ttlOf(options)))
@@ -339,7 +328,7 @@ export class Kv {
     change: (current: KeyValue | null) => Bytes | undefined | Promise<Bytes | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
-    checkOptions(this.#deps, 'client.kv.update', options, SWAP_OPTIONS);
+    checkOptions('client.kv.update', options, SWAP_OPTIONS);
     if (typeof change !== 'function') throw wrongType('kv.update needs a function that returns the new value', change);
     const { lease, keepLease = lease === undefined && ttlOf(options) === undefined } = options;
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
@@ -390,14 +379,9 @@ export class Kv {
     }, options);
   }
 
-  #checkOptions(
-    method: string,
-    options: object,
-    known: Readonly<Record<string, true>>,
-    isRejected?: OptionFilter,
-  ): void {
+  #checkOptions<Name extends OptionName>(method: string, options: object, known: KnownOptions<Name>): void {
     if (options === NONE) return;
-    checkOptions(this.#deps, `client.kv.${method}`, options, known, isRejected);
+    checkOptions(`client.kv.${method}`, options, known);
   }
 
   /** Builds and sends a request. A validation error from `make` becomes a rejection instead of a synchronous throw. */
@@ -414,7 +398,7 @@ export class Kv {
 function consistencyOf(options: ReadOptions): Consistency {
   const { consistency, revision } = options;
   const level = consistency ?? 'linearizable';
-  if (revision === undefined || revision === null || hasLeaseRevision(options)) return level;
+  if (revision === undefined || revision === null) return level;
   if (typeof level === 'object' && 'revision' in level && level.revision !== revision) {
     throw invalidArgument(`revision is ${revision}, but consistency.revision is ${level.revision}`);
   }

@@ -6,7 +6,7 @@ import { describeTimeouts, type FailureSource, withLastFailure } from '../calls/
 import { nextSerial, withOrigin } from '../core/error-origin.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { elapsedAtMost, type LeaseState, type Moment, momentOf, takeoverMsOf } from '../core/lease-deadline.js';
 import { RenewalGaps } from '../core/renewal-gaps.js';
 import { leaseTermsOf } from '../core/lease-terms.js';
@@ -16,8 +16,7 @@ import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
 import { timeLeft, waitAtMost, withTimeout } from '../calls/waiting.js';
-import { warnIfSeconds } from '../core/durations.js';
-import { warnOnce } from '../lib/logger.js';
+import { warnOnce, type LoggerDeps } from '../lib/logger.js';
 import { onAbort } from '../lib/on-abort.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
 import { type Granted, leaseGrant, type LeaseInfo, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
@@ -59,7 +58,7 @@ const NO_OUTAGE_GRACE_WARNING =
 
 const NOT_RECONNECTED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
 
-export interface LeaseDeps extends OptionPolicy, RevokerDeps, FailureSource {
+export interface LeaseDeps extends LoggerDeps, RevokerDeps, FailureSource {
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   readonly leaseKeeper: Keeper;
@@ -87,8 +86,6 @@ export class Lease implements AsyncDisposable {
   readonly id: LeaseId;
   /** The store revision at which the lease was granted. */
   readonly revision: Revision;
-  /** @internal */
-  readonly [LEASE_REVISION]: Revision;
   readonly #args: LeaseArgs;
   readonly #kept: HeldLease;
   readonly #locks = new LeaseLocks();
@@ -117,7 +114,6 @@ export class Lease implements AsyncDisposable {
     this.#kept = args.kept;
     this.id = args.kept.id;
     this.revision = args.revision;
-    this[LEASE_REVISION] = this.revision;
     this.#renewedAt = this.#renewalMoment();
     this.#renewalGaps = new RenewalGaps(args.deps, args.kept, this.#renewedAt.now);
     this.#outage = args.outage && new OutageGrace(args.deps, args.kept, args.outage, this.signal);
@@ -238,7 +234,7 @@ export class Lease implements AsyncDisposable {
   /** @internal Waits until the lease is held or lost, and calls `check` at that moment. */
   async whenDecided(options: CallOptions = {}, check?: () => void): Promise<void> {
     const { deps } = this.#args;
-    checkOptions(deps, 'whenHeld', options, CALL_OPTIONS);
+    checkOptions('whenHeld', options, CALL_OPTIONS);
     const left = timeLeft(deps.clock, options);
     while (this.state === 'atRisk') {
       this.#changed ??= createDeferred();
@@ -255,7 +251,7 @@ export class Lease implements AsyncDisposable {
    * unavailable for that delay. Also resolves if the lease has already ended.
    */
   async revoke(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#args.deps, 'lease.revoke', options, CALL_OPTIONS);
+    checkOptions('lease.revoke', options, CALL_OPTIONS);
     await this.#args.revoker.revoke(this.end('it was revoked'), options);
   }
 
@@ -424,12 +420,10 @@ export class Leases {
   async grant(settings: LeaseGrantOptions): Promise<Lease> {
     checkObject('client.lease.grant takes options such as { ttl: 10_000 }', settings);
     const { ttl, releaseOnDisconnect, outageGrace, ...options } = settings;
-    checkOptions(this.#deps, 'client.lease.grant', options, GRANT_OPTIONS);
+    checkOptions('client.lease.grant', options, GRANT_OPTIONS);
     checkMs('ttl', ttl);
     const { reconnectMs, outageGraceMs } = leaseTermsOf({ ttl, releaseOnDisconnect, outageGrace });
     const pooled = (settings as { [POOLED]?: PooledLease })[POOLED];
-    warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'ttl', ttl);
-    warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'outageGrace', outageGraceMs);
     if (reconnectMs !== undefined && (outageGraceMs ?? Infinity) < ttl)
       warnOnce(this.#deps.logger, SHORT_GRACE_WARNING, SHORT_GRACE_WARNING);
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
@@ -499,7 +493,7 @@ export class Leases {
 
   /** Revokes any lease by its ID, which deletes its keys. Also resolves if the lease does not exist. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#deps, 'client.lease.revoke', options, CALL_OPTIONS);
+    checkOptions('client.lease.revoke', options, CALL_OPTIONS);
     const held = this.#held.get(id);
     if (held?.locks.mayDelay === true) return held.revoke(options);
     const ended = this.#revoker.find(id);
@@ -509,7 +503,7 @@ export class Leases {
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
   async timeToLive(id: LeaseId, options: { readonly keys?: boolean } & CallOptions = {}): Promise<LeaseInfo> {
-    checkOptions(this.#deps, 'client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
+    checkOptions('client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
     const { caller, requests } = this.#deps;
     const info = await caller.call(leaseTimeToLive(requests.namespace, id, options.keys ?? false), options);
     return withJson(info, () => ({ ...info, keys: info.keys.map(printedBytes) }));

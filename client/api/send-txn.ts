@@ -1,5 +1,5 @@
 /** Sends a transaction: chooses the leases of its expiring keys, and reports operations that the server lacks. */
-import type { OptionPolicy } from '../core/option-names.js';
+import type { LoggerDeps } from '../lib/logger.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.js';
 import type { FailureSource } from '../calls/timeout-errors.js';
@@ -9,7 +9,7 @@ import type { Condition, Guard, TxnOp } from '../wire/txn-wire.js';
 import type { Requests } from './requests.js';
 import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.js';
 
-export interface TxnDeps extends OptionPolicy, FailureSource {
+export interface TxnDeps extends LoggerDeps, FailureSource {
   readonly caller: Caller;
   readonly timeoutMs: number;
   readonly requests: Requests;

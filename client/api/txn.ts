@@ -2,23 +2,10 @@ import { checkMethod, wrongType } from '../core/argument-types.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { describeTimeouts } from '../calls/timeout-errors.js';
 import { checkInteger, invalid } from '../core/numbers.js';
-import {
-  CALL_OPTIONS,
-  checkOptions,
-  findUnknownOptions,
-  hasLeaseRevision,
-  losesDataInDelete,
-  losesDataInPut,
-  MISLEADING_IN_WRITES,
-  type NamesOf,
-  rejectUnshared,
-  reportUnknownOptions,
-  type UnknownOption,
-} from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
 import { originOfLoss, withOrigin } from '../core/error-origin.js';
 import { assertNotLost } from '../core/outage-options.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import { warnIfSeconds } from '../core/durations.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { TTL_MS_MAX } from '../calls/expiring-writes.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -43,8 +30,6 @@ export class Op<Result> {
   readonly ttl: number | undefined;
   /** @internal Receives the operation's result when a transaction has run it. */
   readonly onApplied: ((result: never) => void) | undefined;
-  /** @internal An operation has no client, so the client that commits it reports its unknown options. */
-  unknownOptions: readonly UnknownOption[] | undefined;
   /** @internal The lock that the operation releases. */
   releases: Releasable | undefined;
   /** @internal See `Guard.waitMs`. */
@@ -61,11 +46,6 @@ export class Op<Result> {
   get [brand](): true {
     return true;
   }
-}
-
-function withUnknown<Result>(options: readonly UnknownOption[], op: Op<Result>): Op<Result> {
-  op.unknownOptions = options;
-  return op;
 }
 
 /** A lease argument: a {@link Lease} of this client, or the ID of any lease. */
@@ -103,9 +83,9 @@ export function put(
   value: Bytes,
   options: PutOptions & { readonly keepValue?: boolean } = {},
 ): Op<PutResult> {
-  const unknown = findUnknownOptions('put', options, TXN_PUT_OPTIONS, losesDataInPut);
+  checkOptions('put', options, TXN_PUT_OPTIONS);
   const fields = { ...putFields(options), keepValue: options.keepValue };
-  return withUnknown(unknown, new Op({ kind: 'put', key, value, options: fields }, ttlOf(options)));
+  return new Op({ kind: 'put', key, value, options: fields }, ttlOf(options));
 }
 
 /** Returns the validated `ttl` of a write, or undefined if it has none. */
@@ -134,7 +114,6 @@ export interface AddOptions {
 }
 
 export const ADD_OPTIONS: NamesOf<AddOptions> = { min: true, max: true, ttl: true };
-export const MISLEADING_IN_ADD: readonly string[] = [...MISLEADING_IN_WRITES, 'lease', 'prevKv'];
 
 /**
  * Returns an operation that adds `delta` to the integer in a key. If the sum is beyond `min` or `max`, the whole
@@ -146,8 +125,8 @@ export const MISLEADING_IN_ADD: readonly string[] = [...MISLEADING_IN_WRITES, 'l
  * ```
  */
 export function add(key: Bytes, delta: number, options: AddOptions = {}): Op<AddResult> {
-  const unknown = findUnknownOptions('add', options, ADD_OPTIONS, rejectUnshared(MISLEADING_IN_ADD));
-  return withUnknown(unknown, addition(key, delta, options, false));
+  checkOptions('add', options, ADD_OPTIONS);
+  return addition(key, delta, options, false);
 }
 
 export function addition(key: Bytes, delta: number, options: AddOptions, reportBounds: boolean): Op<AddResult> {
@@ -162,13 +141,12 @@ export function addition(key: Bytes, delta: number, options: AddOptions, reportB
 export type AppendOptions = Pick<PutOptions, 'lease' | 'ttl'>;
 
 export const APPEND_OPTIONS: NamesOf<AppendOptions> = { lease: true, ttl: true };
-export const REJECTED_IN_APPEND = rejectUnshared([...MISLEADING_IN_WRITES, 'keepLease', 'prevKv']);
 
 /** Returns an operation that writes `value` under a new key that starts with `prefix`. See {@link Kv.append}. */
 export function append(prefix: Bytes, value: Bytes, options: AppendOptions = {}): Op<AppendResult> {
-  const unknown = findUnknownOptions('append', options, APPEND_OPTIONS, REJECTED_IN_APPEND);
+  checkOptions('append', options, APPEND_OPTIONS);
   const fields = { lease: leaseIdOf(options.lease) };
-  return withUnknown(unknown, new Op({ kind: 'append', key: prefix, value, options: fields }, ttlOf(options)));
+  return new Op({ kind: 'append', key: prefix, value, options: fields }, ttlOf(options));
 }
 
 /** Options of a range read in a transaction. */
@@ -191,17 +169,17 @@ const GET_OPTIONS: NamesOf<GetOptions> = { limit: true, keysOnly: true, sort: tr
 export function get(key: Bytes): Op<KeyValue | null>;
 export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<RangeResult>;
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
-  const unknown = findUnknownOptions('get', options, isSingleKey(range) ? {} : GET_OPTIONS);
-  if (isSingleKey(range)) return withUnknown(unknown, new Op<KeyValue | null>({ kind: 'getOne', key: range }));
-  const fields = hasLeaseRevision(options) ? { ...options, revision: undefined } : options;
-  return withUnknown(unknown, new Op<RangeResult>({ kind: 'getRange', range, options: fields }));
+  if (isSingleKey(range)) checkOptions('get of one key', options, {});
+  else checkOptions('get', options, GET_OPTIONS);
+  if (isSingleKey(range)) return new Op<KeyValue | null>({ kind: 'getOne', key: range });
+  return new Op<RangeResult>({ kind: 'getRange', range, options });
 }
 
 /** Returns an operation that deletes a key or a range. With `prevKv`, its result includes the deleted entries. */
 export function del(range: KeyRange, options: { readonly prevKv?: boolean } = {}): Op<DeleteResult> {
-  const unknown = findUnknownOptions('del', options, { prevKv: true }, losesDataInDelete);
+  checkOptions('del', options, { prevKv: true });
   const { prevKv = false } = options;
-  return withUnknown(unknown, new Op({ kind: 'delete', range, prevKv }));
+  return new Op({ kind: 'delete', range, prevKv });
 }
 
 /**
@@ -377,12 +355,8 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
 
   /** Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
-    checkOptions(this.#deps, 'txn.commit', options, CALL_OPTIONS, losesDataInPut);
+    checkOptions('txn.commit', options, CALL_OPTIONS);
     const { required, conditions, success, failure } = this.#parts;
-    for (const op of [...success, ...failure]) {
-      reportUnknownOptions(this.#deps, op.unknownOptions ?? []);
-      if (op.ttl !== undefined) warnIfSeconds(this.#deps.logger, 'a key', 'ttl', op.ttl);
-    }
     for (const grant of required) assertNotLost(grant);
     const guards = required.length === 0 ? undefined : required.flatMap(guardsOf);
     const wired = conditions.map(wireOf);

@@ -1,6 +1,6 @@
 /** The option `releaseOnDisconnect`, which leases, locks and workers share. */
 import { checkInteger, invalid } from './numbers.js';
-import { checkOptions, DEFAULT_POLICY, rejectAll } from './option-names.js';
+import { checkOptions } from './option-names.js';
 
 /** The option that ends a lease soon after its process has died. */
 export interface DisconnectOptions {
@@ -26,7 +26,7 @@ export function reconnectMsOf({ releaseOnDisconnect: option }: DisconnectOptions
   if (option === true) return RECONNECT_MS;
   if (typeof option !== 'object' || option === null)
     throw invalid('releaseOnDisconnect must be a boolean or { grace }', option);
-  checkOptions(DEFAULT_POLICY, 'releaseOnDisconnect', option, { grace: true }, rejectAll);
+  checkOptions('releaseOnDisconnect', option, { grace: true });
   checkInteger('releaseOnDisconnect.grace, in milliseconds,', option.grace, RECONNECT_MS_MIN, RECONNECT_MS_MAX);
   return option.grace;
 }

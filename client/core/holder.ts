@@ -1,7 +1,6 @@
 /** Gives the fencing helpers, which receive only a grant, access to the client that holds it. */
 import { type Clock, systemClock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
-import { DEFAULT_POLICY } from './option-names.js';
+import { type Logger, createWarningLogger } from '../lib/logger.js';
 import { propertyOf } from './quorate-error.js';
 
 /** The maximum length of a fence name, short enough for every supported database to index it in full. */
@@ -21,13 +20,15 @@ export function defineHolder(prototype: object, read: (grant: object) => Holder 
   Object.defineProperty(prototype, HOLDER, { value: read });
 }
 
+const processLogger = createWarningLogger();
+
 /** Returns the holder of `grant`. An application's own grant object gets real time and process warnings. */
 export function holderOf(grant: object): Holder {
   const read: unknown = Reflect.get(grant, HOLDER);
   const holder: unknown = typeof read === 'function' && read(grant);
   if (Array.isArray(propertyOf(holder, 'signals'))) return holder as Holder;
   const signals = ['lostSignal', 'signal'].flatMap((name) => signalOf(grant, name));
-  return { deps: { clock: systemClock, logger: DEFAULT_POLICY.logger }, signals };
+  return { deps: { clock: systemClock, logger: processLogger }, signals };
 }
 
 function signalOf(grant: object, name: string): readonly AbortSignal[] {

@@ -16,6 +16,10 @@ export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore,
 const WARNINGS_MAX = 20;
 const MINUTE_MS = 60_000;
 
+export interface LoggerDeps {
+  readonly logger: Logger;
+}
+
 /** Returns a logger that passes warnings and errors to `process.emitWarning`, rate-limited and with any error's stack. */
 export function createWarningLogger(): Logger {
   let minuteEndsAt = -Infinity;

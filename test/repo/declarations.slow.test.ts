@@ -125,7 +125,8 @@ describe('the published declarations', () => {
   });
 
   it('have no internal member', () => {
-    const isInternal = ({ jsDoc }: Node): boolean => jsDoc?.some((doc) => doc.getFullText().includes('@internal')) ?? false;
+    const isInternal = ({ jsDoc }: Node): boolean =>
+      jsDoc?.some((doc) => doc.getFullText().includes('@internal')) ?? false;
     expect(find(built, isInternal)).toEqual([]);
   });
 

@@ -1,6 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { clientEntryPoints, entryPoints, exportsOf, INTERNAL_PROTOS, typesVersionsOf } from '../../scripts/entry-points.js';
+import {
+  clientEntryPoints,
+  entryPoints,
+  exportsOf,
+  INTERNAL_PROTOS,
+  typesVersionsOf,
+} from '../../scripts/entry-points.js';
 
 const read = (file: string) => JSON.parse(readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8'));
 const format = (value: object): string => JSON.stringify(value, null, 2);

@@ -78,17 +78,20 @@ describe('the installed packages', () => {
   );
 });
 
-it.each(['quorate', '@quorate/client'])('%s keeps the lease keepalive worker from being removed by tree shaking', async (name) => {
-  const { outputFiles } = await build({
-    stdin: { contents: `import '${name}/renewer';`, resolveDir: project },
-    bundle: true,
-    write: false,
-    platform: 'node',
-    format: 'esm',
-    external: ['@grpc/grpc-js'],
-  });
-  expect(outputFiles[0]?.text).toContain('workerData');
-});
+it.each(['quorate', '@quorate/client'])(
+  '%s keeps the lease keepalive worker from being removed by tree shaking',
+  async (name) => {
+    const { outputFiles } = await build({
+      stdin: { contents: `import '${name}/renewer';`, resolveDir: project },
+      bundle: true,
+      write: false,
+      platform: 'node',
+      format: 'esm',
+      external: ['@grpc/grpc-js'],
+    });
+    expect(outputFiles[0]?.text).toContain('workerData');
+  },
+);
 
 it('quorate does not export the messages of the log, the disk and the peers', async () => {
   const program = `import('quorate/proto/quorate/internal/command').catch(({ code }) => console.log(code))`;

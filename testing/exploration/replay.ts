@@ -1,6 +1,6 @@
 /** The `replay` option of `explore`: its validation, its plan, and its text in a failure message. */
 import { checkBoolean, checkInteger, invalid } from '../../client/core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../client/core/option-names.js';
+import { checkOptions, type NamesOf } from '../../client/core/option-names.js';
 import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
 import { checkedSpan } from '../cluster.js';
 import { nameOf } from '../steps/process-steps.js';
@@ -83,7 +83,7 @@ export function checkReplay(faults: readonly Fault[]): void {
 
 function checkFault(fault: Fault): void {
   if (typeof fault !== 'object' || fault === null) throw invalid('a fault must be an object', fault);
-  checkOptions(DEFAULT_POLICY, 'a fault', fault, FAULT_FIELDS, rejectAll);
+  checkOptions('a fault', fault, FAULT_FIELDS);
   const { kind, targets, duration, at, step, stepName, deploy, outage } = fault;
   if (!FAULT_KINDS.includes(kind)) throw invalid(`a fault's kind must be one of ${FAULT_KINDS.join(', ')}`, kind);
   if (!Array.isArray(targets) || targets.length === 0 || targets.some((name) => typeof name !== 'string'))
@@ -104,7 +104,7 @@ function checkFault(fault: Fault): void {
   if (deploy !== undefined && (kind !== 'killClient' || !['stopFirst', 'startFirst'].includes(deploy)))
     throw invalid("a fault's deploy must be stopFirst or startFirst, and its kind killClient", deploy);
   if (typeof at !== 'object' || at === null) return void checkedSpan("a fault's time", at);
-  checkOptions(DEFAULT_POLICY, "a fault's event", at, TRIGGER_FIELDS, rejectAll);
+  checkOptions("a fault's event", at, TRIGGER_FIELDS);
   if (typeof at.client !== 'string') throw invalid("the client of a fault's event must be a name", at.client);
   if (!EVENTS.includes(at.event)) throw invalid(`a fault's event must be one of ${EVENTS.join(', ')}`, at.event);
   checkInteger("the count of a fault's event", at.count, 1);

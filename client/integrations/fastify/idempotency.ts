@@ -5,7 +5,7 @@ import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../../recipes/locks/grant.js';
 import { computeDigest, computeSortedDigest } from '../digest.js';
@@ -93,7 +93,7 @@ export function addIdempotency(
 }
 
 function settingsFrom(options: IdempotencyOptions): Required<IdempotencyOptions> {
-  checkOptions(DEFAULT_POLICY, 'idempotency', options, IDEMPOTENCY_OPTIONS, rejectAll);
+  checkOptions('idempotency', options, IDEMPOTENCY_OPTIONS);
   if (typeof options?.scope !== 'function') {
     throw invalid('idempotency.scope must be a function that identifies the caller of a request', options?.scope);
   }

@@ -5,7 +5,7 @@ import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.
 import type { Client } from '../../client.js';
 import { wrongType } from '../../core/argument-types.js';
 import { checkBoolean, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import { addIdempotency, type IdempotencyOptions } from './idempotency.js';
@@ -49,7 +49,7 @@ export const fastifyQuorate: FastifyPluginAsync<WithPasswordFile<FastifyQuorateO
 
 async function register(app: FastifyInstance, options: WithPasswordFile<FastifyQuorateOptions>): Promise<void> {
   const names = { ...SOURCE_OPTIONS, readiness: true, readyInOutage: true } as const;
-  checkOptions(DEFAULT_POLICY, 'fastifyQuorate', options, names, rejectAll);
+  checkOptions('fastifyQuorate', options, names);
   if (options === undefined) throw wrongType('the options of fastifyQuorate must be an object', options);
   const { readiness, readyInOutage = false, ...source } = options;
   if (readiness !== undefined && !(typeof readiness === 'string' && readiness.startsWith('/'))) {
@@ -92,7 +92,7 @@ function applyConfig(app: FastifyInstance, client: Client, route: RouteOptions):
   if (config === undefined) return;
   try {
     if (typeof config !== 'object' || config === null) throw invalid('config.quorate must be an object', config);
-    checkOptions(DEFAULT_POLICY, 'config.quorate', config, { idempotency: true, rateLimit: true }, rejectAll);
+    checkOptions('config.quorate', config, { idempotency: true, rateLimit: true });
     if (!client.isExactlyOnce)
       throw new QuorateError('UNSUPPORTED', { detail: 'config.quorate does not work on etcd' });
     const check = config.rateLimit === undefined ? undefined : addRateLimit(client, route, config.rateLimit);

@@ -1,7 +1,7 @@
 import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
 import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import type { RateDecision, RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
 import { computeDigest } from '../digest.js';
 import { HttpError } from '../http-error.js';
@@ -43,7 +43,7 @@ const RATE_LIMIT_OPTIONS: NamesOf<RateLimitOptions> = {
 /** Adds the rate limit as the route's last `preHandler` hook, or returns it for the plugin's `onRequest` hook. */
 export function addRateLimit(client: Client, route: RouteOptions, options: RateLimitOptions): RateCheck | undefined {
   if (typeof options !== 'object' || options === null) throw invalid('rateLimit needs { limit, window }', options);
-  checkOptions(DEFAULT_POLICY, 'rateLimit', options, RATE_LIMIT_OPTIONS, rejectAll);
+  checkOptions('rateLimit', options, RATE_LIMIT_OPTIONS);
   const { limit, window, name, timeout = TIMEOUT_MS, whenUnavailable = 'reject' } = options;
   const { scope = (request: FastifyRequest): string => callerNetwork(request.ip), hook = 'preHandler' } = options;
   // Creating a limiter validates `limit` and `window`, and sends nothing.

@@ -1,6 +1,6 @@
 /** The driver-independent transaction interface that `fenced` uses. */
 import { invalid } from '../../core/numbers.js';
-import { findUnknownOptions, rejectAll } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import { outcomeUnknown } from './claim.js';
 
@@ -24,7 +24,7 @@ export interface FencedTransactionOptions {
 export function checkTransactionOptions(method: string, options: FencedTransactionOptions): void {
   if (typeof options !== 'object' || options === null)
     throw invalid(`the options of ${method} must be an object`, options);
-  findUnknownOptions(method, options, { isolationLevel: true, evictStale: true }, rejectAll);
+  checkOptions(method, options, { isolationLevel: true, evictStale: true });
   const { isolationLevel: level, evictStale } = options;
   if (typeof (evictStale ?? false) !== 'boolean') throw invalid('evictStale must be a boolean', evictStale);
   if (level === undefined || ISOLATION_LEVELS.includes(level)) return;

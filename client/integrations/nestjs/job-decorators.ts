@@ -2,7 +2,7 @@
 import { checkProgressTimeout } from '../../api/progress.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
@@ -56,7 +56,7 @@ const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
  */
 export function ClusterCron(name: string, options: CronOptions): JobDecorator<CronRun> {
   if (typeof options !== 'object' || options === null) throw invalid('@ClusterCron needs { rule, timezone }', options);
-  checkOptions(DEFAULT_POLICY, '@ClusterCron', options, CRON_OPTIONS, rejectAll);
+  checkOptions('@ClusterCron', options, CRON_OPTIONS);
   return marker({ decorator: '@ClusterCron', name, options });
 }
 
@@ -74,7 +74,7 @@ export function ClusterCron(name: string, options: CronOptions): JobDecorator<Cr
  * ```
  */
 export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<FullTerm> {
-  checkOptions(DEFAULT_POLICY, '@LeaderOnly', options, LEADER_ONLY_OPTIONS, rejectAll);
+  checkOptions('@LeaderOnly', options, LEADER_ONLY_OPTIONS);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   reconnectMsOf(options);
   outageGraceOf(options);
@@ -97,7 +97,7 @@ export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDe
  * ```
  */
 export function EveryInstance(name: string): JobDecorator<AbortSignal> {
-  checkOptions(DEFAULT_POLICY, '@EveryInstance', arguments[1], {}, rejectAll);
+  checkOptions('@EveryInstance', arguments[1], {});
   return marker({ decorator: '@EveryInstance', name });
 }
 

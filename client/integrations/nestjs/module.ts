@@ -6,7 +6,7 @@ import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.
 import { Client } from '../../client.js';
 import { wrongType } from '../../core/argument-types.js';
 import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateHealthIndicator, QuorateReadinessIndicator } from './health.js';
@@ -76,13 +76,7 @@ export class QuorateModule {
     if (!('IntrinsicException' in nest)) {
       throw new QuorateError('UNSUPPORTED', { detail: 'QuorateModule needs NestJS 11 or later' });
     }
-    checkOptions(
-      DEFAULT_POLICY,
-      'QuorateModule.forRootAsync',
-      options,
-      { imports: true, inject: true, useFactory: true },
-      rejectAll,
-    );
+    checkOptions('QuorateModule.forRootAsync', options, { imports: true, inject: true, useFactory: true });
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory must be a function', options?.useFactory);
     const { imports = [], inject = [], useFactory } = options;
     if (!(Symbol.iterator in Object(imports))) throw wrongType('imports must be an array', imports);
@@ -128,7 +122,7 @@ class Connection implements OnApplicationShutdown {
   constructor(options: WithPasswordFile<QuorateModuleOptions>) {
     if (typeof options !== 'object' || options === null)
       throw invalid('QuorateModule needs an options object', options);
-    checkOptions(DEFAULT_POLICY, 'QuorateModule', options, MODULE_OPTIONS, rejectAll);
+    checkOptions('QuorateModule', options, MODULE_OPTIONS);
     const { shutdownTimeout = SHUTDOWN_MS, jobs = true, ...source } = options;
     checkMs('shutdownTimeout', shutdownTimeout);
     checkBoolean('jobs', jobs);

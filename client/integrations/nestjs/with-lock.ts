@@ -4,7 +4,7 @@ import { checkProgressTimeout } from '../../api/progress.js';
 import { Client } from '../../client.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { RunOptions } from '../../recipes/locks/run-under.js';
@@ -60,7 +60,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   if (typeof name !== 'function' && (typeof name !== 'string' || name === '')) {
     throw invalid('@WithLock needs a name, or a function that returns one', name);
   }
-  checkOptions(DEFAULT_POLICY, '@WithLock', options, WITH_LOCK_OPTIONS, rejectAll);
+  checkOptions('@WithLock', options, WITH_LOCK_OPTIONS);
   const { timeout = TIMEOUT_MS } = options;
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);

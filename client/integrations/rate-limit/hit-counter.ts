@@ -1,7 +1,7 @@
 /** Presents `client.rateLimiter` as the request counter that rate limit middleware expects. */
 import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, rejectAll, warnOrThrow } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { COUNT_ONLY, LIMIT_MAX, WINDOW_MS_MAX, WINDOW_MS_MIN } from '../../recipes/data/rate-limiter.js';
 import { computeDigest } from '../digest.js';
@@ -39,7 +39,7 @@ export class HitCounter {
 
   constructor(factory: string, client: Client, options: RateLimitStoreOptions) {
     if (typeof client?.rateLimiter !== 'function') throw invalid(`${factory} needs a connected client`, client);
-    checkOptions(DEFAULT_POLICY, factory, options, { name: true, timeout: true }, rejectAll);
+    checkOptions(factory, options, { name: true, timeout: true });
     if (typeof options?.name !== 'string' || options.name === '') {
       throw invalid('name must be a non-empty string', options?.name);
     }
@@ -83,11 +83,7 @@ export function parseRule(givenLimit: unknown, givenWindow: unknown): Rule {
   if (Number.isNaN(window)) throw invalid('window must be a number of milliseconds', givenWindow);
   if (Number.isNaN(limit)) throw invalid('limit must be a number', givenLimit);
   if (window > WINDOW_MS_MAX) {
-    warnOrThrow(
-      DEFAULT_POLICY,
-      'rate window',
-      invalid(`a rate limit window ends after ${WINDOW_MS_MAX} ms`, givenWindow),
-    );
+    throw invalid(`a rate limit window ends after ${WINDOW_MS_MAX} ms`, givenWindow);
   }
   return { limit, window: Math.min(window, WINDOW_MS_MAX), isCountOnly };
 }

@@ -139,7 +139,7 @@ export class ClusterCron implements AsyncDisposable {
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
     options ??= {};
-    checkOptions({ logger: this.#deps.logger }, 'schedule.close', options, { timeout: true });
+    checkOptions('schedule.close', options, { timeout: true });
     const { timeout = Infinity } = options;
     this.#closing.abort(stopReason('the schedule is closing'));
     this.#onClosed();

@@ -120,7 +120,7 @@ export class Schedule implements AsyncDisposable {
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
     options ??= {};
-    checkOptions({ logger: this.#args.deps.logger }, 'schedule.close', options, { timeout: true });
+    checkOptions('schedule.close', options, { timeout: true });
     const { timeout = Infinity } = options;
     this.#closing.abort(stopReason('the schedule is closing'));
     this.#args.onClosed();

@@ -125,7 +125,7 @@ export class Schedules {
    */
   async trigger(name: string, options: CallOptions = {}): Promise<Date> {
     checkName(name);
-    checkOptions(this.#deps, 'schedules.trigger', options, CALL_OPTIONS);
+    checkOptions('schedules.trigger', options, CALL_OPTIONS);
     const { txn, memberTime, clock, timeoutMs } = this.#deps;
     const { signal, timeout = timeoutMs } = options;
     const left = timeLeft(clock, { signal, timeout }, 1);
@@ -181,7 +181,7 @@ export class Schedules {
     this.#warn(name, timezoneWarning(spec.timezone));
     this.#warn(name, stepWarning(given.rule));
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
-    checkOptions(this.#deps, 'client.cron', options, CRON_OPTIONS);
+    checkOptions('client.cron', options, CRON_OPTIONS);
     if (replace) void this.#open.get(name)?.close({ timeout: Infinity });
     const args = { deps: this.#deps, name, spec, parse, job, local, executing: this.#executing };
     return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));
@@ -190,7 +190,7 @@ export class Schedules {
   /** @internal */
   async coordinate(name: string, options: Omit<CronOptions, 'rule'>): Promise<ClusterCron> {
     checkName(name);
-    checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
+    checkOptions('clusterCron', options, CLUSTER_CRON_OPTIONS);
     const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(options) };
     this.#warn(name, timezoneWarning(policy.timezone));
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));

@@ -8,7 +8,7 @@ import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js'
 import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { type Revision, revision } from '../../core/ids.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
@@ -67,7 +67,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   constructor(deps: RecipeDeps, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
     super(deps, key, `the config ${JSON.stringify(key)}`);
-    checkOptions(deps, 'client.config', options, CONFIG_OPTIONS, rejectUnshared(['ttl', 'revision', 'from']));
+    checkOptions('client.config', options, CONFIG_OPTIONS);
     checkSchema('the schema in client.config(key, schema, options)', schema);
     if (!Object.hasOwn(options ?? {}, 'default')) throw invalidArgument('client.config needs the option default');
     this.#deps = deps;

@@ -4,7 +4,7 @@ import { READ_OPTIONS, type ReadOptions } from '../../api/kv.js';
 import type { AddOptions } from '../../api/txn.js';
 import type { Watch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { checkOptions, rejectUnshared } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import { RangeMirror, type RecipeDeps } from '../runtime/range-mirror.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 
@@ -33,13 +33,13 @@ export class Counter {
 
   /** Returns the value. Rejects with NOT_AN_INTEGER if the counter's key was overwritten with something else. */
   async get(options: ReadOptions = {}): Promise<number> {
-    checkOptions(this.#deps, 'counter.get', options, READ_OPTIONS, rejectUnshared());
+    checkOptions('counter.get', options, READ_OPTIONS);
     return integerIn(await this.#deps.kv.get(this.#key, options));
   }
 
   /** Yields the current value, and then each change. Changes that arrive together yield only the newest value. */
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<number> {
-    checkOptions(this.#deps, 'counter.watch', options, { signal: true }, rejectUnshared(['from', 'timeout']));
+    checkOptions('counter.watch', options, { signal: true });
     const { signal } = options;
     const watch = this.#deps.watch(this.#key, { initial: true, ...(signal && { signal }) });
     return closableIterator(readValues(watch), () => watch.close());

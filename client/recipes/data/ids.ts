@@ -2,7 +2,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { checkInteger } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { withRetries } from '../runtime/retry.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import type { Reservations } from './reservations.js';
@@ -42,7 +42,7 @@ export class Ids {
 
   /** @internal */
   constructor(deps: RecipeDeps, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
-    checkOptions(deps, 'client.ids', options, { block: true }, rejectUnshared(['ttl', 'lease']));
+    checkOptions('client.ids', options, { block: true });
     const { block = BLOCK } = options;
     checkInteger('block', block, 1, BLOCK_MAX);
     this.#deps = deps;
@@ -53,7 +53,7 @@ export class Ids {
 
   /** Returns the next ID. It needs the cluster only when a block is used up, and then has the client's timeout. */
   async next(options: CallOptions = {}): Promise<number> {
-    checkOptions(this.#deps, 'ids.next', options, CALL_OPTIONS, rejectUnshared());
+    checkOptions('ids.next', options, CALL_OPTIONS);
     const id = this.#take();
     if (id !== undefined) return id;
     const { clock, timeoutMs } = this.#deps;

@@ -9,7 +9,7 @@ import { checkCapacity } from '../../core/capacity.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -91,13 +91,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
   constructor(deps: RecipeDeps, prefix: string, options: MirrorOptions<Value>) {
     if (typeof prefix !== 'string') throw invalidArgument('the prefix of a mirror must be a string');
     super(deps, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
-    checkOptions(
-      deps,
-      'client.mirror',
-      options,
-      MIRROR_OPTIONS,
-      rejectUnshared(['limit', 'from', 'revision', 'keysOnly', 'consistency']),
-    );
+    checkOptions('client.mirror', options, MIRROR_OPTIONS);
     checkSchema('value', options?.value);
     const { value, codec, maxKeys = MIRROR_LIMITS.maxKeys, maxBytes = MIRROR_LIMITS.maxBytes } = options;
     checkInteger('maxKeys', maxKeys, 1);
@@ -146,7 +140,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
    * 65,536 pending calls.
    */
   async waitFor(revision: number, options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#deps, 'mirror.waitFor', options, CALL_OPTIONS, rejectUnshared());
+    checkOptions('mirror.waitFor', options, CALL_OPTIONS);
     checkInteger('revision', revision, 0);
     if (this.revision < revision) checkCapacity('pending waitFor calls per mirror', this.#waiters.size);
     const { clock } = this.#deps;

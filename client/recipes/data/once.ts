@@ -8,14 +8,7 @@ import { anyValue, checkSchema, type Codec, jsonOrUndefined, TypedValues } from 
 import type { CallOptions } from '../../calls/caller.js';
 import { type TimeLeft, timeLeft, waitAtMost } from '../../calls/waiting.js';
 import { findLossInJson } from '../../api/json-loss.js';
-import {
-  CALL_OPTIONS,
-  checkOptions,
-  type NamesOf,
-  type OptionPolicy,
-  rejectUnshared,
-  warnOrThrow,
-} from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Admission, Leave } from '../runtime/admission.js';
@@ -96,7 +89,7 @@ export async function runOnce<Result>(
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
 ): Promise<Result> {
-  checkOptions(deps, 'client.once', options, ONCE_OPTIONS, rejectUnshared(['lease']));
+  checkOptions('client.once', options, ONCE_OPTIONS);
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
   const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal, stopTimeout } = options;
   checkProgressTimeout(options.progressTimeout);
@@ -154,7 +147,7 @@ export async function runOnce<Result>(
   }
   assert(progress.stored !== undefined, 'a run has stored its result');
   // This check follows the write, so that its error does not make the next call run the function again.
-  if (options.value === undefined && options.codec === undefined) checkJson(deps, key, progress.returned);
+  if (options.value === undefined && options.codec === undefined) checkJson(key, progress.returned);
   return values.decode(progress.stored, key);
 }
 
@@ -219,11 +212,11 @@ function retryableReleaseOp(grant: Grant, timeout: number): Op<undefined> {
 }
 
 /** Reports a result that callers would not receive with the type that the function declares. */
-function checkJson(policy: OptionPolicy, key: string, result: unknown): void {
+function checkJson(key: string, result: unknown): void {
   const lost = findLossInJson(result);
   if (lost === undefined) return;
   const detail = `JSON does not preserve the ${lost} in the result of ${key}: pass the option value or codec`;
-  warnOrThrow(policy, `once ${lost}`, new QuorateError('INVALID_VALUE', { detail, outcome: 'unknown' }));
+  throw new QuorateError('INVALID_VALUE', { detail, outcome: 'unknown' });
 }
 
 /** Acquires the lock, but first waits for this client's earlier function of the key, if that has outlived an outage. */

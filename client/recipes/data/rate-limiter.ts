@@ -9,7 +9,7 @@ import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { TTL_MS_MIN } from '../../core/durations.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
 import { isTransient, withRetries } from '../runtime/retry.js';
@@ -97,7 +97,7 @@ export class RateLimiter {
 
   /** @internal */
   constructor(deps: RecipeDeps, reserved: Reservations<Permits>, key: string, options: RateLimiterOptions) {
-    checkOptions(deps, 'client.rateLimiter', options, { limit: true, window: true }, rejectUnshared());
+    checkOptions('client.rateLimiter', options, { limit: true, window: true });
     checkInteger('limit', options?.limit, 1, LIMIT_MAX);
     checkInteger('window', options.window, WINDOW_MS_MIN, WINDOW_MS_MAX);
     if (!deps.isExactlyOnce()) {
@@ -118,7 +118,7 @@ export class RateLimiter {
    * with DEADLINE_EXCEEDED if it needs the cluster and cannot reach it within the timeout.
    */
   async take(permits = 1, options: CallOptions = {}): Promise<RateDecision> {
-    checkOptions(this.#deps, 'rateLimiter.take', options, CALL_OPTIONS, rejectUnshared(['permits', 'weight', 'count']));
+    checkOptions('rateLimiter.take', options, CALL_OPTIONS);
     checkInteger('permits', permits, 1, this.#limit);
     const local = this.#decide(permits);
     if (local !== undefined) return local;

@@ -6,13 +6,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { checkBoolean, deadlineAfter, invalid } from '../../core/numbers.js';
-import {
-  CALL_OPTIONS,
-  checkOptions,
-  MISLEADING_IN_WRITES,
-  type NamesOf,
-  rejectUnshared,
-} from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { runCallback } from '../../calls/timeout-errors.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
@@ -67,7 +61,7 @@ export class Transaction {
 
   /** Returns a key's entry, or null if it is absent. An entry that this transaction wrote has revisions and version 0. */
   async get(key: Bytes): Promise<KeyValue | null> {
-    checkOptions(this.#deps, 'tx.get', arguments[1], {});
+    checkOptions('tx.get', arguments[1], {});
     const id = this.#idOf(key, this.#reads);
     const written = this.#writes.get(id);
     if (written !== undefined) return written.entry;
@@ -86,13 +80,13 @@ export class Transaction {
     const id = this.#idOf(key, this.#writes);
     checkBytes('value', value);
     const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
-    checkOptions(this.#deps, 'put', options, PUT_OPTIONS, rejectUnshared(MISLEADING_IN_WRITES));
+    checkOptions('put', options, PUT_OPTIONS);
     this.#writes.set(id, { op: put(key, value, options), entry });
   }
 
   /** Deletes a key when the transaction commits. */
   delete(key: Bytes): void {
-    checkOptions(this.#deps, 'tx.delete', arguments[1], {});
+    checkOptions('tx.delete', arguments[1], {});
     this.#writes.set(this.#idOf(key, this.#writes), { op: del(key), entry: null });
   }
 
@@ -169,13 +163,7 @@ export async function transact<Result>(
   run: (transaction: Transaction) => Result | Promise<Result>,
   options: TransactOptions,
 ): Promise<Result> {
-  checkOptions(
-    deps,
-    'client.transact',
-    options,
-    TRANSACT_OPTIONS,
-    rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
-  );
+  checkOptions('client.transact', options, TRANSACT_OPTIONS);
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const sharedBackoff = options.sharedBackoff ?? false;
   checkBoolean('sharedBackoff', sharedBackoff);

@@ -7,7 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
 import { checkInteger, invalid } from '../../core/numbers.js';
-import { checkOptions, rejectAll } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
@@ -141,7 +141,7 @@ export class Feed {
   /** @internal */
   constructor(deps: WorkDeps, names: Pick<FeedSpec, 'name' | 'sinkName'>, lock: () => Mutex, options: FeedOptions) {
     checkName('the name of a feed', names.name);
-    checkOptions(deps, 'client.feed', options, { prefix: true }, rejectAll);
+    checkOptions('client.feed', options, { prefix: true });
     if (typeof options?.prefix !== 'string') throw invalid('the prefix of a feed must be a string', options?.prefix);
     this.#deps = deps;
     this.#feed = { ...names, prefix: options.prefix, cursorCheck: new CursorCheck(cursorKey(names.name)) };
@@ -166,7 +166,7 @@ export class Feed {
   ): Promise<void> {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
-    checkOptions(this.#deps, 'feed.consume', options, { ...WORKER_OPTIONS, batchSize: true }, rejectAll);
+    checkOptions('feed.consume', options, { ...WORKER_OPTIONS, batchSize: true });
     if (options.batchSize !== undefined) checkInteger('batchSize', options.batchSize, 1);
     const label = `the feed ${JSON.stringify(this.#feed.name)}`;
     const { batchSize = Infinity, progressTimeout } = options;

@@ -3,6 +3,7 @@
  * idempotent. After a failed acquire, the client releases the request. If the release fails too, the client stops using
  * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
+import type { LoggerDeps } from '../../lib/logger.js';
 import type { Lease } from '../../api/lease.js';
 import { isStillHeld } from '../../api/outage-grace.js';
 import { checkBytesOfAnyRealm } from '../../api/requests.js';
@@ -14,7 +15,7 @@ import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import type { LeaseId } from '../../core/ids.js';
 import { type LeaseTerms, leaseTermsOf } from '../../core/lease-terms.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
-import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
@@ -49,7 +50,7 @@ import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/u
 import { withRetries } from '../runtime/retry.js';
 import type { WorkReports } from '../runtime/work-reports.js';
 
-export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionPolicy {
+export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, LoggerDeps {
   readonly state: () => ClientState;
   readonly admission: Admission;
   readonly crowds: CrowdLimits;
@@ -158,7 +159,7 @@ export function tryGrant(
   mayWait = false,
 ): Promise<Grant | null> {
   const { lease, timeout = Infinity } = options;
-  checkAcquireOptions(deps, spec.target, options);
+  checkAcquireOptions(spec.target, options);
   checkMs('timeout', timeout);
   const terms = leaseTermsOf(options);
   if (lease !== undefined && options.releaseOnDisconnect !== undefined && terms.reconnectMs !== lease.graceMs)
@@ -204,14 +205,10 @@ function surplusRefusal(deps: GrantDeps, spec: GrantSpec, options: AcquireOption
 }
 
 /** Reports the options that would have no effect. */
-export function checkAcquireOptions(policy: OptionPolicy, target: GrantKind, options: AcquireOptions): void {
-  checkOptions(policy, `the ${target}`, options, ACQUIRE_OPTIONS);
+export function checkAcquireOptions(target: GrantKind, options: AcquireOptions): void {
+  checkOptions(`the ${target}`, options, ACQUIRE_OPTIONS);
   if (options.lease !== undefined && options.ttl !== undefined)
-    warnOrThrow(
-      policy,
-      'ttl with lease',
-      invalidArgument(`"ttl" has no effect on the ${target} together with "lease": pass it to client.lease.grant`),
-    );
+    throw invalidArgument(`"ttl" has no effect on the ${target} together with "lease": pass it to client.lease.grant`);
 }
 
 async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>): Promise<Grant | null> {

@@ -3,6 +3,7 @@
  * key, so the others proceed even if the last one to arrive dies. The last participant to leave deletes that key, or else
  * the first of the next group. Every transaction is idempotent, and so is retried.
  */
+import type { LoggerDeps } from '../../lib/logger.js';
 import { assert } from '#common/assert.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -10,7 +11,7 @@ import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import type { Revision } from '../../core/ids.js';
 import { describeWaits, type FailureSource } from '../../calls/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { cleanUp } from '../runtime/cleanup.js';
@@ -44,11 +45,11 @@ export class Presence implements AsyncDisposable {
   }
 
   readonly #leave: (options: CallOptions) => Promise<void>;
-  readonly #deps: OptionPolicy & FailureSource;
+  readonly #deps: LoggerDeps & FailureSource;
   #hasLeft = false;
 
   /** @internal */
-  constructor(deps: OptionPolicy & FailureSource, leave: (options: CallOptions) => Promise<void>) {
+  constructor(deps: LoggerDeps & FailureSource, leave: (options: CallOptions) => Promise<void>) {
     this.#deps = deps;
     this.#leave = leave;
   }
@@ -58,7 +59,7 @@ export class Presence implements AsyncDisposable {
    * DEADLINE_EXCEEDED or CANCELED, call it again to resume waiting.
    */
   async leave(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#deps, 'presence.leave', options, CALL_OPTIONS);
+    checkOptions('presence.leave', options, CALL_OPTIONS);
     if (this.#hasLeft) return;
     await this.#leave(options);
     this.#hasLeft = true;
@@ -90,7 +91,7 @@ export class Barrier {
 
   /** @internal */
   constructor(deps: RecipeDeps, name: string) {
-    checkStringName(deps, 'the name of a barrier', name);
+    checkStringName('the name of a barrier', name);
     this.#deps = deps;
     this.#members = `barrier/${name}/member/`;
     this.#ready = `barrier/${name}/ready`;
@@ -101,7 +102,7 @@ export class Barrier {
    * `count` others entered first or the previous group is still present, or with DEADLINE_EXCEEDED or CANCELED.
    */
   async enter(options: EnterOptions): Promise<Presence> {
-    checkOptions(this.#deps, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
+    checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
     checkInteger('count', options?.count, 1);
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.

@@ -1,8 +1,6 @@
 /** The options that make a lock expire, and their validation. */
 import { DURATION_MS_MAX } from '#common/lock-duration.js';
-import { warnIfSeconds } from '../../core/durations.js';
 import { invalid } from '../../core/numbers.js';
-import { type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 
 /** Options of `mutex` and `multiLock` for a lock that ends after a fixed time, like a lock in Redis. */
@@ -30,12 +28,8 @@ export function hasDuration(options: ExpiryOptions | null): boolean {
 }
 
 /** Returns `options` without `owner`, which has no effect without `duration`. */
-export function withoutOwner<Options extends ExpiryOptions>(
-  policy: OptionPolicy,
-  { owner, ...others }: Options,
-): Omit<Options, 'owner'> {
-  if (owner !== undefined)
-    warnOrThrow(policy, 'owner', invalidArgument('"owner" has no effect on the mutex without "duration"'));
+export function withoutOwner<Options extends ExpiryOptions>({ owner, ...others }: Options): Omit<Options, 'owner'> {
+  if (owner !== undefined) throw invalidArgument('"owner" has no effect on the mutex without "duration"');
   return others;
 }
 
@@ -47,10 +41,9 @@ export function checkNoLeaseOptions(options: { readonly [Name in (typeof LEASE_O
 }
 
 /** Returns a duration in whole milliseconds. Throws INVALID_ARGUMENT. */
-export function durationOf({ logger }: OptionPolicy, duration: unknown): number {
+export function durationOf(duration: unknown): number {
   if (!(typeof duration === 'number' && duration > 0 && duration <= DURATION_MS_MAX))
     throw invalid(`duration must be above 0 and at most ${DURATION_MS_MAX} (7 days), in milliseconds`, duration);
-  warnIfSeconds(logger, 'a lock', 'duration', duration);
   return Math.ceil(duration);
 }
 

@@ -1,3 +1,4 @@
+import type { LoggerDeps } from '../../lib/logger.js';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Lease } from '../../api/lease.js';
 import { withDrift } from '../../api/lease-revoker.js';
@@ -10,7 +11,7 @@ import { nextSerial, originOf, withOrigin } from '../../core/error-origin.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { defineHolder } from '../../core/holder.js';
-import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { findStaleClaim, reportStaleClaim, type StaleClaim } from '../../core/stale-claim.js';
@@ -43,7 +44,7 @@ import { LazyAbortController } from '../runtime/stopping.js';
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
 export interface GrantArgs {
-  readonly deps: EventDeps & OptionPolicy;
+  readonly deps: EventDeps & LoggerDeps;
   readonly use: LeaseUse;
   /** The names of the held locks as the cluster stores them, including namespace and kind. */
   readonly names: readonly Buffer[];
@@ -227,7 +228,7 @@ export class Grant implements AsyncDisposable {
    * rejects, the client keeps retrying the release in the background while the lease lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
-    checkOptions(this.#args.deps, 'grant.release', options, CALL_OPTIONS);
+    checkOptions('grant.release', options, CALL_OPTIONS);
     return this.#startRelease('', options);
   }
 
@@ -393,7 +394,7 @@ export class Grant implements AsyncDisposable {
    * waiter, it rejects with GRANT_NOT_FOUND and changes nothing.
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
-    checkOptions(this.#args.deps, 'term.resign', options, { to: true, ...CALL_OPTIONS });
+    checkOptions('term.resign', options, { to: true, ...CALL_OPTIONS });
     return this.#startRelease(to, options);
   }
 
@@ -444,7 +445,7 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   async proclaim(value: Buffer, options: CallOptions): Promise<void> {
-    checkOptions(this.#args.deps, 'term.proclaim', options, CALL_OPTIONS);
+    checkOptions('term.proclaim', options, CALL_OPTIONS);
     assertNotLost(this);
     const { deps, attempt } = this.#args;
     this.#proclaimed += 1;

@@ -37,11 +37,11 @@ export class Latch {
 
   /** @internal */
   constructor(deps: RecipeDeps, name: string, ids: readonly string[]) {
-    checkStringName(deps, 'the name of a latch', name);
+    checkStringName('the name of a latch', name);
     if (typeof ids !== 'object' || typeof ids?.[Symbol.iterator] !== 'function')
       throw invalid('the participants of a latch must be an array', ids);
     const distinct = [...new Set(ids)].sort();
-    for (const id of distinct) checkStringName(deps, 'a participant of a latch', id);
+    for (const id of distinct) checkStringName('a participant of a latch', id);
     if (distinct.length === 0 || distinct.length > PARTICIPANTS_MAX) {
       throw invalidArgument(`a latch needs 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`);
     }
@@ -56,7 +56,7 @@ export class Latch {
    * INVALID_ARGUMENT if `id` is not a participant, or if the latch exists with a different participant list.
    */
   async countDown(id: string, options: CallOptions = {}): Promise<boolean> {
-    checkOptions(this.#deps, 'latch.countDown', options, CALL_OPTIONS);
+    checkOptions('latch.countDown', options, CALL_OPTIONS);
     if (!this.#ids.includes(id)) {
       throw invalidArgument(`${id} is not a participant of the latch`);
     }
@@ -70,7 +70,7 @@ export class Latch {
 
   /** Resolves once all participants have counted down. Rejects with DEADLINE_EXCEEDED or CANCELED. */
   async wait(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#deps, 'latch.wait', options, CALL_OPTIONS);
+    checkOptions('latch.wait', options, CALL_OPTIONS);
     const left = timeLeft(this.#deps.clock, options);
     await this.#setUp(left);
     // Check only the participants' keys: the prefix may also contain latches whose names extend this one.
@@ -81,7 +81,7 @@ export class Latch {
 
   /** Deletes the latch, which wakes its current waiters. The next latch with this name starts closed. */
   async remove(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#deps, 'latch.remove', options, CALL_OPTIONS);
+    checkOptions('latch.remove', options, CALL_OPTIONS);
     const left = timeLeft(this.#deps.clock, options);
     const read = this.#deps.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
     const { results } = await commitWithRetries(this.#deps, left(), read);

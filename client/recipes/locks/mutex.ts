@@ -1,7 +1,7 @@
 import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
-import { checkOptions, type NamesOf, warnIfCallback } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { trackNested } from '../runtime/nested-locks.js';
@@ -71,7 +71,7 @@ export class Mutex {
 
   /** @internal */
   constructor(deps: LockDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
-    checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
+    checkOptions('client.mutex', options, MUTEX_OPTIONS);
     const { keepFor = 0 } = options;
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
@@ -148,9 +148,8 @@ export class Mutex {
     hooks?: AcquireHooks,
   ): Promise<Result | Grant> {
     const spec: GrantSpec = { ...this.#spec, ...hooks };
-    warnIfCallback(this.#deps, 'the mutex', options);
     // Copy the options, because they are read again later and the caller may mutate them.
-    const copy = options?.owner === undefined ? { ...options } : { ...withoutOwner(this.#deps, options) };
+    const copy = options?.owner === undefined ? { ...options } : { ...withoutOwner(options) };
     if (copy.read !== undefined) copy.read = keysToRead(copy.read);
     const take = async (own: AcquireOptions): Promise<Result | Grant> => {
       if (this.#cache === undefined || own.read === undefined)
@@ -180,7 +179,7 @@ export class Mutex {
     if (this.#cache !== undefined) throw invalidArgument('"duration" cannot be used on a mutex with "keepFor"');
     checkNoLeaseOptions(options);
     checkOwner(owner);
-    const expiry = { owner, durationMs: durationOf(deps, duration) };
+    const expiry = { owner, durationMs: durationOf(duration) };
     const spec: GrantSpec = {
       ...this.#spec,
       expiry,

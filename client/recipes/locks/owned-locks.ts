@@ -1,7 +1,8 @@
 /** Extends and releases expiring locks by their owner ID, and keeps this client's handles of those locks in step. */
+import type { LoggerDeps } from '../../lib/logger.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { checkObject } from '../../core/argument-types.js';
-import { CALL_OPTIONS, checkOptions, type OptionPolicy, rejectAll } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { grantExtend, grantReleaseOwned } from '../../wire/grant-wire.js';
 import type { EventDeps } from './await-event.js';
@@ -34,13 +35,13 @@ export interface RequestedDuration {
 }
 
 export class OwnedLocks {
-  readonly #deps: Pick<EventDeps, 'caller' | 'clock'> & OptionPolicy;
+  readonly #deps: Pick<EventDeps, 'caller' | 'clock'> & LoggerDeps;
   /** The handles that have not ended, by lock name and owner. The cluster's limit on expiring locks bounds them. */
   readonly #handles = new Map<string, Handle>();
   /** The durations of the pending calls, by lock name and owner. */
   readonly #requested = new Map<string, Set<RequestedDuration>>();
 
-  constructor(deps: Pick<EventDeps, 'caller' | 'clock'> & OptionPolicy) {
+  constructor(deps: Pick<EventDeps, 'caller' | 'clock'> & LoggerDeps) {
     this.#deps = deps;
   }
 
@@ -69,9 +70,9 @@ export class OwnedLocks {
   async extend(name: Buffer, settings: ExtendLockOptions): Promise<boolean> {
     checkObject('extendLock takes options such as { owner, duration }', settings);
     const { owner, duration, ...options } = settings;
-    checkOptions(this.#deps, 'extendLock', settings, { owner: true, duration: true, ...CALL_OPTIONS }, rejectAll);
+    checkOptions('extendLock', settings, { owner: true, duration: true, ...CALL_OPTIONS });
     checkOwner(owner);
-    const durationMs = durationOf(this.#deps, duration);
+    const durationMs = durationOf(duration);
     const key = keyOf(name, owner);
     const handle = this.#handles.get(key);
     const requested = this.follow(handle?.names ?? [name], owner, durationMs);
@@ -91,7 +92,7 @@ export class OwnedLocks {
   async release(name: Buffer, settings: ReleaseLockOptions): Promise<boolean> {
     checkObject('releaseLock takes options such as { owner }', settings);
     const { owner, ...options } = settings;
-    checkOptions(this.#deps, 'releaseLock', settings, { owner: true, ...CALL_OPTIONS }, rejectAll);
+    checkOptions('releaseLock', settings, { owner: true, ...CALL_OPTIONS });
     checkOwner(owner);
     // The next holder can start before the response arrives.
     const key = keyOf(name, owner);

@@ -1,7 +1,6 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
 import { whenHeld } from '../../api/when-held.js';
 import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
-import { warnIfSeconds } from '../../core/durations.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
 import { checkBoolean } from '../../core/numbers.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
@@ -88,7 +87,7 @@ export async function runUnder<Result>(
   acquire: (options: AcquireOptions) => Promise<Grant>,
 ): Promise<Result> {
   const start = (grant: Grant): Promise<Result> => runHolding(deps, call, grant);
-  return startWhenHeld(deps, toAcquireOptions(deps, call), { acquire, start });
+  return startWhenHeld(deps, toAcquireOptions(call), { acquire, start });
 }
 
 /** Like `runUnder`, if `acquire` yields a grant. A lock that this process holds counts as taken, not as an error. */
@@ -97,7 +96,7 @@ export async function tryRunUnder<Result>(
   call: RunCall<Result>,
   acquire: (options: AcquireOptions) => Promise<Grant | null>,
 ): Promise<TryRunResult<Result>> {
-  return startWhenHeld<TryRunResult<Result>, Grant | null>(deps, toAcquireOptions(deps, call), {
+  return startWhenHeld<TryRunResult<Result>, Grant | null>(deps, toAcquireOptions(call), {
     isSteal: call.isSteal,
     acquire: (options) =>
       acquire(options).catch((error: unknown) => {
@@ -147,7 +146,7 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 }
 
 /** Checks the arguments that only `run` has, and returns the other options. */
-function toAcquireOptions(deps: RunDeps, { body, options }: RunCall<unknown>): AcquireOptions {
+function toAcquireOptions({ body, options }: RunCall<unknown>): AcquireOptions {
   checkFunction('the callback of a lock', body);
   const hasRunOptions =
     options.stopTimeout !== undefined || options.progressTimeout !== undefined || options.waitForRelease !== undefined;
@@ -155,9 +154,7 @@ function toAcquireOptions(deps: RunDeps, { body, options }: RunCall<unknown>): A
   const { stopTimeout, progressTimeout, waitForRelease, ...others } = options;
   checkBoolean('waitForRelease', waitForRelease);
   checkStopTimeout(stopTimeout);
-  warnIfSeconds(deps.logger, 'a lock', 'stopTimeout', stopTimeout);
   checkProgressTimeout(progressTimeout);
-  warnIfSeconds(deps.logger, 'a lock', 'progressTimeout', progressTimeout);
   return others;
 }
 

@@ -1,6 +1,5 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
-import { warnIfCallback } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import { trackNested } from '../runtime/nested-locks.js';
 import type { Grant } from './grant.js';
@@ -35,13 +34,11 @@ export class Semaphore {
    * Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or CANCELED.
    */
   acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
-    warnIfCallback(this.#deps, 'the semaphore', arguments[0]);
     return trackNested(this.#deps.clock, acquireGrant(this.#deps, this.#spec(weight), options));
   }
 
   /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
   tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
-    warnIfCallback(this.#deps, 'the semaphore', arguments[0]);
     return trackNested(this.#deps.clock, tryGrant(this.#deps, this.#spec(weight), options));
   }
 

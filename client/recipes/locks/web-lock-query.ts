@@ -10,7 +10,7 @@ import type { AdminRpc } from '../../admin/rpc.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, withTimeout } from '../../calls/waiting.js';
 import { checkInteger, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { withRetries } from '../runtime/retry.js';
 import { keysOf, type LockDeps } from './own-locks.js';
@@ -59,7 +59,7 @@ const NAMES_MAX = 1_000;
 const QUERY_OPTIONS: NamesOf<LockQueryOptions> = { name: true, prefix: true, limit: true, ...CALL_OPTIONS };
 
 export async function queryLocks(deps: WebLockDeps, options: LockQueryOptions): Promise<LockSnapshot> {
-  checkQuery(deps, options);
+  checkQuery(options);
   const { clock, caller, order, rpc, storedName } = deps;
   const { name, prefix = '', limit = NAMES_MAX, timeout = deps.timeoutMs, signal } = options;
   const left = timeLeft(clock, { timeout, signal });
@@ -84,10 +84,10 @@ export async function queryLocks(deps: WebLockDeps, options: LockQueryOptions): 
   return { held: list('granted'), pending: list('waiting'), truncated: response.more || response.queues.some(isCut) };
 }
 
-function checkQuery(deps: WebLockDeps, options: LockQueryOptions): void {
+function checkQuery(options: LockQueryOptions): void {
   if (typeof options !== 'object' || options === null)
     throw invalid('locks.query takes an object such as { name } or { prefix }', options);
-  checkOptions(deps, 'locks.query', options, QUERY_OPTIONS, rejectAll);
+  checkOptions('locks.query', options, QUERY_OPTIONS);
   const { name, prefix, limit = NAMES_MAX } = options;
   if (name !== undefined && prefix !== undefined) throw invalidArgument('name and prefix exclude each other');
   for (const [option, value = ''] of Object.entries({ name, prefix }))

@@ -1,6 +1,6 @@
 /** The arguments of `client.locks.request`, converted and checked in the order of Web IDL and the Web Locks API. */
 import { invalid } from '../../core/numbers.js';
-import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { ACQUIRE_OPTIONS } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { RunOptions } from './run-under.js';
@@ -50,7 +50,7 @@ const RUN_OPTIONS: NamesOf<RunOptions> = {
 const REQUEST_OPTIONS: NamesOf<LockRequestOptions> = { mode: true, ifAvailable: true, steal: true, ...RUN_OPTIONS };
 
 /** Throws a TypeError, a NotSupportedError, or the reason of a signal that is already aborted. */
-export function parseLockRequest(policy: OptionPolicy, args: readonly unknown[]): LockRequest {
+export function parseLockRequest(args: readonly unknown[]): LockRequest {
   // The standard would join the names into one, which excludes none of them.
   if (Array.isArray(args[0])) throw new TypeError('locks.request takes one name: use client.multiLock for several');
   const name = `${args[0] as string}`;
@@ -75,9 +75,8 @@ export function parseLockRequest(policy: OptionPolicy, args: readonly unknown[])
   const refusal = unsupportedIn(request);
   if (refusal !== undefined) throw new DOMException(refusal, 'NotSupportedError');
   signal?.throwIfAborted();
-  // The standard accepts both mistakes, so they are errors only with `strictOptions`.
-  checkOptions(policy, 'locks.request', given, REQUEST_OPTIONS);
-  if (name !== args[0]) warnOrThrow(policy, 'lock name', invalid('the name of a lock must be a string', args[0]));
+  checkOptions('locks.request', given, REQUEST_OPTIONS);
+  if (name !== args[0]) throw invalid('the name of a lock must be a string', args[0]);
   return request;
 }
 

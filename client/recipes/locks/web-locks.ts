@@ -73,7 +73,7 @@ export class WebLocks {
   ): Promise<Awaited<Result>>;
   request(...args: readonly unknown[]): Promise<unknown> {
     try {
-      const request = parseLockRequest(this.#deps, args);
+      const request = parseLockRequest(args);
       // A signal must reject the call with its own reason, which only `#request` does.
       const refusal = request.options.signal === undefined ? this.#deps.admission.refusal(request.options) : undefined;
       return refusal ?? this.#request(request);

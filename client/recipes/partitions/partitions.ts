@@ -2,7 +2,7 @@
 import { partitionsPrefix } from '#common/recipes/partitions.js';
 import { PARTITIONS_MAX } from '#common/recipes/sets.js';
 import { checkInteger } from '../../core/numbers.js';
-import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../runtime/worker.js';
@@ -41,7 +41,7 @@ export class Partitions {
   /** @internal */
   constructor(deps: WorkDeps, name: string, options: PartitionsOptions) {
     checkName('the name of a partition set', name);
-    checkOptions(deps, 'client.partitions', options, OPTIONS, rejectAll);
+    checkOptions('client.partitions', options, OPTIONS);
     checkInteger('count', options?.count, 1, PARTITIONS_MAX);
     const { count, rebalanceDelay = 0, stopTimeout = HANDOVER_MS } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
@@ -64,7 +64,7 @@ export class Partitions {
    */
   async run(body: (partition: Partition) => unknown, options: WorkerOptions = {}): Promise<void> {
     checkFunction('the argument of partitions.run', body);
-    checkOptions(this.#deps, 'partitions.run', options, WORKER_OPTIONS, rejectAll);
+    checkOptions('partitions.run', options, WORKER_OPTIONS);
     const { name, count, rebalanceDelay, stopTimeout } = this.#settings;
     const spec: SetSpec = {
       noun: 'partition',

@@ -8,7 +8,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkBoolean, checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll, warnOrThrow } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
@@ -125,7 +125,7 @@ export class Queue<Input, Output = Input> {
   /** @internal */
   constructor(deps: WorkDeps, name: string, options: QueueOptions<Input, Output>) {
     checkName('the name of a queue', name);
-    checkOptions(deps, 'client.queue', options, QUEUE_OPTIONS, rejectAll);
+    checkOptions('client.queue', options, QUEUE_OPTIONS);
     checkSchema('value', options?.value);
     const { value, codec, maxDepth = DEPTH_MAX } = options;
     checkInteger('maxDepth', maxDepth, 1, UINT32_MAX);
@@ -144,7 +144,7 @@ export class Queue<Input, Output = Input> {
     job: Input,
     options: JobOptions & CallOptions = {},
   ): Promise<{ readonly id: string; readonly added: boolean }> {
-    checkOptions(this.#store.deps, 'queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
+    checkOptions('queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS });
     const { deps } = this.#store;
     const { signal, timeout = deps.timeoutMs } = options;
     const refusal = deps.admission.refusal({ signal, timeout }, 'write');
@@ -165,7 +165,7 @@ export class Queue<Input, Output = Input> {
    * ```
    */
   async addOp(job: Input, options: JobOptions & CallOptions = {}): Promise<Op<AddResult>> {
-    checkOptions(this.#store.deps, 'queue.addOp', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
+    checkOptions('queue.addOp', options, { ...JOB_OPTIONS, ...CALL_OPTIONS });
     return (await this.#prepare(job, options, { signal: options.signal, timeout: options.timeout })).op;
   }
 
@@ -180,7 +180,7 @@ export class Queue<Input, Output = Input> {
    */
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
-    checkOptions(this.#store.deps, 'queue.process', options, PROCESS_OPTIONS, rejectAll);
+    checkOptions('queue.process', options, PROCESS_OPTIONS);
     const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = STOP_TIMEOUT_MS } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
@@ -208,7 +208,7 @@ export class Queue<Input, Output = Input> {
 
   /** Counts the jobs in each state, and the consumers. */
   async stats(options: CallOptions = {}): Promise<QueueStats> {
-    checkOptions(this.#store.deps, 'queue.stats', options, CALL_OPTIONS, rejectAll);
+    checkOptions('queue.stats', options, CALL_OPTIONS);
     const { deps, keys } = this.#store;
     const count = (prefix: string): Op<{ readonly count: number }> => get({ prefix }, { countOnly: true });
     const parts = [keys.ready, keys.delayed, keys.active, keys.dead, keys.consumers].map(count);
@@ -222,7 +222,7 @@ export class Queue<Input, Output = Input> {
 
   /** Iterates over the dead letters, in the order of their IDs. */
   async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter, void, undefined> {
-    checkOptions(this.#store.deps, 'queue.deadLetters', options, CALL_OPTIONS, rejectAll);
+    checkOptions('queue.deadLetters', options, CALL_OPTIONS);
     const { signal, timeout } = options;
     const prefix = this.#store.keys.dead;
     for await (const kv of this.#store.deps.kv.scan({ prefix }, { signal, timeout })) {
@@ -251,7 +251,7 @@ export class Queue<Input, Output = Input> {
    */
   async release(id: string, options: CallOptions = {}): Promise<boolean> {
     const store = this.#store;
-    checkOptions(store.deps, 'queue.release', options, CALL_OPTIONS, rejectAll);
+    checkOptions('queue.release', options, CALL_OPTIONS);
     return this.#replaceJob(id, store.keys.active, options, (job) => [store.move(job, FRONT)]);
   }
 
@@ -260,7 +260,7 @@ export class Queue<Input, Output = Input> {
    * false if there is no such job. The search reads the queue's jobs, so a long queue may need a higher `timeout`.
    */
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
-    checkOptions(this.#store.deps, 'queue.cancel', options, CALL_OPTIONS, rejectAll);
+    checkOptions('queue.cancel', options, CALL_OPTIONS);
     return this.#replaceJob(id, this.#store.prefix, options, () => this.#forget(id));
   }
 
@@ -305,7 +305,7 @@ export class Queue<Input, Output = Input> {
     opsOf: (job: StoredJob) => readonly Op<unknown>[],
   ): Promise<boolean> {
     checkName('the ID of a job', id);
-    checkOptions(this.#store.deps, 'a change of a dead letter', options, CALL_OPTIONS, rejectAll);
+    checkOptions('a change of a dead letter', options, CALL_OPTIONS);
     const { deps, keys } = this.#store;
     const left = timeLeft(deps.clock, { signal: options.signal, timeout: options.timeout ?? deps.timeoutMs });
     const [kv] = (await deps.kv.list({ prefix: `${keys.dead}${id}/` }, { ...left(), limit: 1 })).entries;
@@ -325,7 +325,9 @@ export class Queue<Input, Output = Input> {
     if (rerun && (options.id === undefined || delay > 0))
       throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
     // Other consumers may read the job with another schema or codec.
-    const warn = (error: QuorateError): void => warnOrThrow(store.deps, 'queue value', error);
+    const warn = (error: QuorateError): void => {
+      throw error;
+    };
     const payload = bufferFrom(await this.#values.encode(job, this.#hasConsumer ? undefined : warn));
     if (payload.length > PAYLOAD_BYTES_MAX) {
       const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;

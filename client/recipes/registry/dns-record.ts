@@ -2,7 +2,7 @@
 import type { ChangeSignal } from '../../calls/change-signal.js';
 import type { LeaseId } from '../../core/ids.js';
 import { invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { FollowedRange, Worker } from '../runtime/worker.js';
 import { parseHostAndPort } from './address.js';
@@ -33,7 +33,7 @@ export function dnsRecordOf(
   { address, owner }: { readonly address: string; readonly owner: string },
   dns: { readonly name: string; readonly path?: string },
 ): DnsRecord {
-  checkOptions(DEFAULT_POLICY, 'the dns option', dns, { name: true, path: true }, rejectAll);
+  checkOptions('the dns option', dns, { name: true, path: true });
   const { name, path = '/skydns' } = dns;
   if (typeof path !== 'string') throw invalid('dns.path must be a string', path);
   const domain = `${id}.${typeof name === 'string' ? name.replace(/\.$/, '') : ''}`;

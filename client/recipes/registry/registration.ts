@@ -10,7 +10,7 @@ import { revision } from '../../core/ids.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
@@ -82,7 +82,7 @@ export class Registration implements AsyncDisposable {
 
   /** @internal */
   constructor(deps: WorkDeps, service: string, options: RegisterOptions) {
-    checkOptions(deps, 'registry.register', options, OPTIONS, rejectAll);
+    checkOptions('registry.register', options, OPTIONS);
     if (typeof options?.address !== 'string' || options.address === '')
       throw invalid('address must be a text', options?.address);
     const {
@@ -127,7 +127,7 @@ export class Registration implements AsyncDisposable {
    * stops accepting requests. Rejects with DEADLINE_EXCEEDED after the client's timeout, and the instance stays draining.
    */
   async drain(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#deps, 'registration.drain', options, CALL_OPTIONS, rejectAll);
+    checkOptions('registration.drain', options, CALL_OPTIONS);
     this.#isDraining = true;
     this.#changes.notify();
     await this.#untilStored({ signal: options.signal, timeout: options.timeout ?? this.#deps.timeoutMs });
@@ -135,7 +135,7 @@ export class Registration implements AsyncDisposable {
 
   /** Removes the instance. Idempotent, and never rejects: during an outage, the instance expires with its lease. */
   close(): Promise<void> {
-    checkOptions({ logger: this.#deps.logger }, 'registration.close', arguments[0], {});
+    checkOptions('registration.close', arguments[0], {});
     this.#ending.abort(new QuorateError('CLOSED', { detail: `${this.#name} is closed` }));
     return this.#running;
   }

@@ -7,7 +7,7 @@ import { ChangeSignal } from '../../calls/change-signal.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { invalid } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { InstanceMirror, STALE_CHECK_MS } from './instance-mirror.js';
@@ -76,7 +76,7 @@ export class Registry {
 
   /** Returns the current instances. Only the first call waits for the cluster, up to the client's timeout. */
   async instances(options: CallOptions = {}): Promise<InstanceList> {
-    checkOptions(this.#deps, 'registry.instances', options, CALL_OPTIONS, rejectAll);
+    checkOptions('registry.instances', options, CALL_OPTIONS);
     const mirror = await this.#loaded(options);
     const { ready, unavailable } = this.#list(mirror);
     return { ready, unavailable, stale: mirror.isListStale };
@@ -88,7 +88,7 @@ export class Registry {
    */
   async pick(key?: string, options: CallOptions = {}): Promise<Instance | undefined> {
     if (key !== undefined && typeof key !== 'string') throw invalid('the key of registry.pick must be a string', key);
-    checkOptions(this.#deps, 'registry.pick', options, CALL_OPTIONS, rejectAll);
+    checkOptions('registry.pick', options, CALL_OPTIONS);
     const { ready, hashes } = this.#list(await this.#loaded(options));
     if (key === undefined) return ready[(this.#turn += 1) % ready.length];
     // Rendezvous hashing: the instance with the highest score for the key wins.
@@ -99,7 +99,7 @@ export class Registry {
 
   /** Yields the instances now, and whenever they or `stale` change. A slow loop skips to the newest list. */
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<InstanceList> {
-    checkOptions(this.#deps, 'registry.watch', options, { signal: true }, rejectAll);
+    checkOptions('registry.watch', options, { signal: true });
     const ending = new AbortController();
     return closableIterator(this.#lists([ending.signal, options.signal]), () => ending.abort());
   }

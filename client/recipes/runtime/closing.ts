@@ -3,12 +3,10 @@ import { AsyncResource } from 'node:async_hooks';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Caller } from '../../calls/caller.js';
 import { waitAtMost } from '../../calls/waiting.js';
-import { warnIfSeconds } from '../../core/durations.js';
-import { invalid } from '../../core/numbers.js';
-import { checkOptions } from '../../core/option-names.js';
+import { usableOptions } from '../../core/option-names.js';
 import { isAwaitedByHandler, isInTimerOrProcessEvent, tracePerHandler } from './async-stack.js';
 import type { Clock } from '../../lib/clock.js';
-import { type Logger, warnOnce } from '../../lib/logger.js';
+import type { Logger } from '../../lib/logger.js';
 import { type CloseCall, RETURN_MS } from './close-calls.js';
 import { hasExpired, hasSignalHandler, isRecordable, type RunningTasks, type Task } from './running-tasks.js';
 import { stopReason } from './stopping.js';
@@ -215,14 +213,6 @@ function timeoutWarning(timeoutMs: number, count: number): string {
 
 /** Returns the `timeout` in the options of `close`, if it has a usable one. `close` never fails, so mistakes are warnings. */
 export function closeTimeoutOf(logger: Logger, options: { readonly timeout?: unknown }): number | undefined {
-  checkOptions({ logger }, 'client.close', options, { timeout: true });
-  const { timeout } = options;
-  if (timeout === undefined) return undefined;
-  const ms = Number(timeout);
-  if (typeof timeout !== 'number' || Number.isNaN(ms)) {
-    const { detail } = invalid('the timeout of client.close must be a number of milliseconds', timeout);
-    warnOnce(logger, 'timeout of close', detail);
-  }
-  warnIfSeconds(logger, 'client.close', 'timeout', ms);
-  return Number.isNaN(ms) ? undefined : Math.max(0, ms);
+  const { timeout } = usableOptions(logger, 'client.close', options, { timeout: true });
+  return typeof timeout === 'number' ? Math.max(0, timeout) : undefined;
 }

@@ -1,4 +1,4 @@
-import type { OptionPolicy } from '../../core/option-names.js';
+import type { LoggerDeps } from '../../lib/logger.js';
 import type { Kv } from '../../api/kv.js';
 import type { Txn } from '../../api/txn.js';
 import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
@@ -82,7 +82,7 @@ export class RangeMirror {
 }
 
 /** The parts of the client that the recipes built on keys depend on. */
-export interface RecipeDeps extends SharedLeaseDeps, OptionPolicy {
+export interface RecipeDeps extends SharedLeaseDeps, LoggerDeps {
   readonly kv: Kv;
   readonly txn: () => Txn;
   readonly watch: OpenWatch;

@@ -8,7 +8,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { FENCE_NAME_BYTES_MAX } from '../../core/holder.js';
 import { checkInteger, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { MIRROR_LIMITS } from '../data/mirror.js';
@@ -87,7 +87,7 @@ export class WorkSet<Value> {
     checkName('the name of a work set', name);
     if (typeof options !== 'object' || options === null)
       throw invalid('workSet needs options such as { prefix, value: schema }', options);
-    checkOptions(deps, 'workSet', options, OPTIONS, rejectAll);
+    checkOptions('workSet', options, OPTIONS);
     const { prefix, value, codec, rebalanceDelay = 0, stopTimeout = HANDOVER_MS } = options;
     const { maxKeys = MIRROR_LIMITS.maxKeys, maxBytes = MIRROR_LIMITS.maxBytes } = options;
     checkPrefix(prefix, workSetPrefix(name));
@@ -118,7 +118,7 @@ export class WorkSet<Value> {
    */
   async run(body: (item: WorkItem<Value>) => unknown, options: WorkSetRunOptions = {}): Promise<void> {
     checkFunction('the argument of workSet.run', body);
-    checkOptions(this.#deps, 'workSet.run', options, RUN_OPTIONS, rejectAll);
+    checkOptions('workSet.run', options, RUN_OPTIONS);
     const { address, ...workerOptions } = options;
     if (address !== undefined) checkText('address', address);
     const settings = this.#settings;
@@ -160,7 +160,7 @@ export class WorkSet<Value> {
    */
   async status(key: string, options: CallOptions = {}): Promise<ItemStatus | null> {
     if (typeof key !== 'string') throw invalid('the key of an item must be a string', key);
-    checkOptions(this.#deps, 'workSet.status', options, CALL_OPTIONS, rejectAll);
+    checkOptions('workSet.status', options, CALL_OPTIONS);
     return readStatus(this.#deps, this.#settings, key, options);
   }
 
@@ -170,7 +170,7 @@ export class WorkSet<Value> {
    * @throws MIRROR_TOO_LARGE beyond `maxKeys` or `maxBytes`.
    */
   async list(options: CallOptions = {}): Promise<readonly ItemStatus[]> {
-    checkOptions(this.#deps, 'workSet.list', options, CALL_OPTIONS, rejectAll);
+    checkOptions('workSet.list', options, CALL_OPTIONS);
     return readStatuses(this.#deps, this.#settings, options);
   }
 
