@@ -89,7 +89,7 @@ describe.runIf(needsHistory() && tools !== undefined)('the current Helm chart', 
       const chart = await mkdtemp(join(scratch, 'chart-'));
       await cp(currentChart, chart, { recursive: true });
       if (mode === '--reuse-values') await cp(oldValues, join(chart, 'values.yaml'));
-      const documented = await documentedValues(release, parse(await readFile(oldValues, 'utf8')));
+      const documented = await documentedValues(parse(await readFile(oldValues, 'utf8')));
       expect(documented).toContain('tls.peerSecret=quorate-members');
       const effects = Object.fromEntries(documented.map((assignment) => [assignment, assignment.replace(/^.*?=/, '')]));
 

@@ -20,6 +20,7 @@ import {
   storeQueues,
   storeSchedules,
   storeServices,
+  storeWorkSet,
   unrenewed,
 } from '../../ctl/transcript-fixtures.js';
 import { splitCommand } from '../../ctl/transcript.js';
@@ -73,6 +74,7 @@ const setups: Readonly<Record<string, Setup | undefined>> = {
   partitions: ({ client }) => storePartitions(client),
   queues: ({ client }) => storeQueues(client),
   feeds: ({ client, server }) => startFeeds(client, server),
+  'work-sets': ({ client }) => storeWorkSet(client),
 };
 
 const fakeClusters = new Map<string, readonly FakeMember[]>([
