@@ -6,6 +6,7 @@
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
 import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.js';
+import { reachedFiles } from './reached-files.js';
 
 const root = join(import.meta.dirname, '..');
 const target = join(root, 'client/dist/package');
@@ -22,7 +23,10 @@ const PUBLIC_PROTOS = ['proto/etcd', 'proto/quorate/v1'];
 /** Writes the package to client/dist/package. It needs the complete folder dist/. */
 export async function assembleClientPackage(): Promise<void> {
   await rm(target, { recursive: true, force: true });
-  const reached = new Set([...(await reachedFiles('.js')), ...(await reachedFiles('.d.ts'))]);
+  const reached = new Set([
+    ...(await reachedFiles(clientEntryPoints, '.js')),
+    ...(await reachedFiles(clientEntryPoints, '.d.ts')),
+  ]);
   for (const found of await readdir(join(root, 'dist'), { recursive: true })) {
     const file = found.replaceAll('\\', '/');
     if (INCLUDED.test(file) && (reached.has(file) || !OWN_CODE.test(file))) await addFile(file);
@@ -35,22 +39,6 @@ export async function assembleClientPackage(): Promise<void> {
   for (const folder of PUBLIC_PROTOS) await cp(join(root, folder), join(target, folder), { recursive: true });
   for (const file of ['LICENSE', 'client/README.md']) await cp(join(root, file), join(target, posix.basename(file)));
   await writeFile(join(target, 'package.json'), `${JSON.stringify(await createManifest(), null, 2)}\n`);
-}
-
-/** Returns the modules or declarations in dist/ that the SDK's entry points import, directly or not, in both formats. */
-async function reachedFiles(extension: '.js' | '.d.ts'): Promise<ReadonlySet<string>> {
-  const files = new Set(
-    clientEntryPoints
-      .map(({ module }) => module)
-      .filter((module) => module.startsWith('client/'))
-      .flatMap((module) => [module + extension, `cjs/${module}${extension}`]),
-  );
-  for (const file of files) {
-    const code = await readFile(join(root, 'dist', file), 'utf8');
-    for (const [, path = ''] of code.matchAll(/(?:from |import[ (]|require\()['"](\.[^'"]*)\.js['"]/g))
-      files.add(posix.join(posix.dirname(file), path + extension));
-  }
-  return files;
 }
 
 async function addFile(file: string): Promise<void> {

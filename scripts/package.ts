@@ -21,7 +21,9 @@ import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
 import { embedCronParser } from './cron-parser.js';
 import { makeStructural, stripInternals } from './declarations.js';
+import { entryPoints } from './entry-points.js';
 import { licensesOf } from './licenses.js';
+import { reachedFiles } from './reached-files.js';
 import { removeStaleOutputs } from './stale-outputs.js';
 
 const root = join(import.meta.dirname, '..');
@@ -37,6 +39,7 @@ await cleanWorkspaces();
 await assemble(['proto', 'common', 'client', 'server', 'ctl', 'testing']);
 const cronParserInputs = await embedCronParser();
 await assembleCommonJs(['proto', 'common', 'client', 'server', 'testing']);
+await removeUnreachedDeclarations();
 await writeFenceSql();
 await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
@@ -107,6 +110,15 @@ async function addCommonJsFile(source: string, place: string): Promise<void> {
     code = await toCommonJs(code);
   }
   await write(place, code);
+}
+
+/** No application can import these declarations, and they may name internal members. */
+async function removeUnreachedDeclarations(): Promise<void> {
+  const reached = await reachedFiles(entryPoints, '.d.ts');
+  for (const found of await readdir(dist, { recursive: true })) {
+    const file = found.replaceAll('\\', '/');
+    if (file.endsWith('.d.ts') && !reached.has(file) && !/^(cjs\/)?proto\//.test(file)) await rm(join(dist, file));
+  }
 }
 
 /** Returns the relative path from the folder of `file` to `ancestor`. */
