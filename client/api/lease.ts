@@ -5,7 +5,7 @@ import type { DisconnectOptions } from '../core/disconnect-options.js';
 import { describeTimeouts, type FailureSource, withLastFailure } from '../calls/timeout-errors.js';
 import { nextSerial, withOrigin } from '../core/error-origin.js';
 import type { LeaseId, Revision } from '../core/ids.js';
-import { checkMs } from '../core/numbers.js';
+import { checkTtl } from '../core/durations.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { elapsedAtMost, type LeaseState, type Moment, momentOf, takeoverMsOf } from '../core/lease-deadline.js';
 import { RenewalGaps } from '../core/renewal-gaps.js';
@@ -26,7 +26,7 @@ import { type GraceTerms, OutageGrace } from './outage-grace.js';
 
 /** Options of {@link Leases.grant}. */
 export interface LeaseGrantOptions extends CallOptions, DisconnectOptions, OutageOptions {
-  /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
+  /** How long the lease lives without a keepalive, in milliseconds: at least 1,000. The cluster counts in whole seconds. */
   readonly ttl: number;
 }
 
@@ -419,9 +419,9 @@ export class Leases {
    */
   async grant(settings: LeaseGrantOptions): Promise<Lease> {
     checkObject('client.lease.grant takes options such as { ttl: 10_000 }', settings);
+    checkOptions('client.lease.grant', settings, GRANT_OPTIONS);
     const { ttl, releaseOnDisconnect, outageGrace, ...options } = settings;
-    checkOptions('client.lease.grant', options, GRANT_OPTIONS);
-    checkMs('ttl', ttl);
+    checkTtl('ttl', ttl);
     const { reconnectMs, outageGraceMs } = leaseTermsOf({ ttl, releaseOnDisconnect, outageGrace });
     const pooled = (settings as { [POOLED]?: PooledLease })[POOLED];
     if (reconnectMs !== undefined && (outageGraceMs ?? Infinity) < ttl)

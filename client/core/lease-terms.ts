@@ -1,6 +1,6 @@
 /** The options of a lease, parsed once. */
 import { type DisconnectOptions, reconnectMsOf } from './disconnect-options.js';
-import { checkMs } from './numbers.js';
+import { checkTtl } from './durations.js';
 import { outageGraceOf, type OutageOptions } from './outage-options.js';
 
 export interface LeaseTerms {
@@ -18,7 +18,7 @@ export function leaseTermsOf(
   options: DisconnectOptions & OutageOptions & { readonly ttl?: number | undefined },
 ): LeaseTerms {
   const { ttl = TTL_MS } = options;
-  checkMs('ttl', ttl);
+  checkTtl('ttl', ttl);
   return { ttl, reconnectMs: reconnectMsOf(options), outageGraceMs: outageGraceOf(options) };
 }
 
