@@ -11,23 +11,14 @@ export interface FleetOptions extends Partial<PartitionsOptions> {
   readonly members?: number;
   readonly names?: readonly string[];
   readonly ttl?: number;
-  /** Selects the SDK of a process. */
-  readonly connectOf?: (name: string) => typeof connect;
 }
 
 export async function startFleet(options: FleetOptions = {}) {
-  const {
-    members = 1,
-    names = NAMES,
-    count = 14,
-    rebalanceDelay = 0,
-    ttl = 10_000,
-    connectOf = () => connect,
-  } = options;
+  const { members = 1, names = NAMES, count = 14, rebalanceDelay = 0, ttl = 10_000 } = options;
   const cluster = await startCluster({ members, seed: 1 });
   const open = async (name: string) => {
     const { endpoints, ...settings } = await connectSettings(cluster, name);
-    return cluster.advanceUntil(connectOf(name)(endpoints, { ...settings, logger: silentLogger }));
+    return cluster.advanceUntil(connect(endpoints, { ...settings, logger: silentLogger }));
   };
   /** The process that runs each partition, or an empty string. */
   const owners = Array<string>(count).fill('');

@@ -28,8 +28,6 @@ buildImage(root, VERSION);
 if (scenarios.includes('released')) {
   mkdirSync(released);
   prepare('bash', '-c', 'git archive "$0" | tar -x -C "$1"', RELEASED.commit, released);
-  // That release's build context lacks a folder that its build needs.
-  prepare('bash', '-c', 'echo "!ctl" >>"$0"', join(released, 'deploy/docker/Dockerfile.dockerignore'));
   if (!existsSync(join(cache, `images/${RELEASED.version}.tar`))) buildImage(released, RELEASED.version);
 }
 
