@@ -34,7 +34,6 @@ function typed<const Name extends string>(type: OptionType, names: readonly Name
 export const OPTION_TYPES = {
   signal: SIGNAL,
   ...typed(NUMBER, [
-    'after',
     'attempts',
     'backoff',
     'batchSize',
@@ -111,6 +110,7 @@ export const OPTION_TYPES = {
   ]),
   ...typed(OTHER, [
     'address',
+    'after',
     'at',
     'auth',
     'ca',

@@ -270,7 +270,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     create: ({ client }) => client.locks,
     calls: ({ name }) => ({
       request: [name, { ...RUN, mode: undefined }, idle],
-      query: [{ ...CALL, ...unset('name prefix limit') }],
+      query: [{ ...CALL, ...unset('name prefix owner after limit') }],
     }),
   },
   Grant: {
