@@ -207,7 +207,13 @@ function stateOf(
 }
 
 /** The fields of a release that only waiters set. `ifSurplus` and `timedOut` are for a long queue. */
-export type ReleaseFlags = { readonly ifSurplus?: true; readonly timedOut: boolean } | { readonly canceled: true };
+export interface ReleaseFlags {
+  readonly ifSurplus?: true;
+  readonly timedOut?: boolean;
+  readonly canceled?: true;
+  /** Spares an expiring lock that its owner has extended. Set it whenever the application has not received the lock. */
+  readonly unlessExtended?: true;
+}
 
 /** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */
 export function grantRelease(
@@ -225,7 +231,8 @@ export function grantRelease(
 
 /**
  * Restarts the duration of an expiring lock. The result is the holder's token, or 0 if `owner` does not hold the lock.
- * With `token`, the request applies only to that grant, and does not shorten it.
+ * With `token`, the request applies only to that grant, and does not shorten it. Only an extension without `token`
+ * protects the lock from a release with `unlessExtended`.
  */
 export function grantExtend(name: Buffer, owner: string, durationMs: number, token?: number): Request<number> {
   return {

@@ -5,7 +5,7 @@ import {
   isAttached,
   isExpiring,
   isHeld,
-  withDuration,
+  withLostExtensions,
 } from '../state/model/grant-entry.js';
 import type { RestoredIds } from '../storage/etcd-snapshot/restored-state.js';
 
@@ -22,5 +22,5 @@ export function restoreGrant(entry: GrantEntry, { leases, userIds }: RestoredIds
   const account = typeof entry.account === 'string' ? entry.account : (userIds.get(entry.account) ?? '');
   const holder: ExpiringEntry = { ...entry, account };
   // The duration starts again, because the lock may have been extended after the backup.
-  return isHeld(holder) ? withDuration(holder, holder.durationMs) : holder;
+  return isHeld(holder) ? withLostExtensions(holder) : holder;
 }

@@ -3,7 +3,7 @@ import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import { checkLevel } from '../node/apply/applier.js';
 import { decodeCommands } from '../node/codec/entry-batch.js';
 import type { Entry } from '../raft/types.js';
-import { isExpiring, isHeld, withDuration } from '../state/model/grant-entry.js';
+import { isExpiring, isHeld, withLostExtensions } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import { bumpedCounter, counterWrites, NUMBER_MAX } from '../storage/counter-bump.js';
@@ -28,5 +28,5 @@ export function forcedWrites(machine: StateMachine, entries: readonly Entry[], n
 /** The lost entries may have extended an expiring lock, so its duration starts again. */
 function restartedDurations({ grants }: StateMachine): readonly StateWrite[] {
   const holders = grants.entries().filter(isExpiring).filter(isHeld);
-  return holders.map((holder) => ({ kind: 'putGrant', entry: withDuration(holder, holder.durationMs) }));
+  return holders.map((holder) => ({ kind: 'putGrant', entry: withLostExtensions(holder) }));
 }

@@ -17,8 +17,9 @@ import { memberName } from './member-name.js';
  *       the reserve of sessions and lock names for owners that use little
  *   8   leases with an outage grace
  *   9   expiring locks: a duration in a lock request, GrantExtendCommand and GrantReleaseOwnedCommand
+ *  10   releases that spare an extended lock, and the record of whether an expiring lock has been extended
  */
-export const FEATURE_LEVEL = 9;
+export const FEATURE_LEVEL = 10;
 
 /** Every member must support this level, and a leader raises the cluster to it. It is at most the previous release's. */
 export const FLOOR_LEVEL = 9;

@@ -254,6 +254,11 @@ export class NodeGrantMember {
     return this.#node.machine.grants.find(attempt)?.names.length ?? 0;
   }
 
+  /** Returns whether the acquire request `attempt` is for an expiring lock. Reads local state. */
+  isExpiring(attempt: string): boolean {
+    return this.#node.machine.grants.find(attempt)?.durationMs !== undefined;
+  }
+
   /** Returns the request ID of a holder that blocks the acquire request `attempt`, or ''. Reads local state. */
   blockingHolder(attempt: string, options?: RequestOptions): string {
     const { grants } = this.#node.machine;

@@ -11,11 +11,12 @@ import type { Action } from '../state/auth/authorize.js';
 import { type Caller, NOBODY } from '../state/model/caller.js';
 import { describeLateDenial, explained } from '../state/auth/denial.js';
 import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
-import type { Command, TxnCommand } from '../state/model/command.js';
+import type { Command, GrantReleaseCommand, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
 import type { Applied, CommandResult, CommandOutcome } from '../state/model/result.js';
 import type { Opened } from '../state/state-machine.js';
 import { DelayedWrites, type PendingWrite } from './delayed-writes.js';
+import { reachWithdrawalLevel, withdrawalFor } from './expiring-withdrawal.js';
 import { markForReserve } from './maintenance/reserve-writes.js';
 import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import { LIMITS } from '../node/limits.js';
@@ -84,10 +85,22 @@ export class Requests {
 
   #submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const { command, options, stamp } = write;
+    if (command.kind === 'grantRelease' && command.unlessExtended === true)
+      return this.#withdraw(write, command, answer);
     if (!this.#delayed.has(stamp?.session) && !this.#needsFreshState(command, options))
       return this.#propose(write, answer);
     const allowed = this.allow(command, options).catch(asOfWrite);
     return this.#delayed.add(stamp?.session, allowed, () => this.#propose(write, answer));
+  }
+
+  /** Proposes the withdrawal of a request for an expiring lock, after it has tried to raise the feature level. */
+  #withdraw<T>(write: Write, command: GrantReleaseCommand, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
+    const { options, stamp } = write;
+    const ready = this.allow(command, options)
+      .catch(asOfWrite)
+      .then(() => reachWithdrawalLevel(this.#node, command, this.deadline(options)));
+    const propose = () => this.#propose({ ...write, command: withdrawalFor(this.#node.machine, command) }, answer);
+    return this.#delayed.add(stamp?.session, ready, propose);
   }
 
   #propose<T>({ command, stamp, options }: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {

@@ -3,7 +3,7 @@
  * Levels up to the floor matter in forwarded proposals: a leader of 0.10.0 raises the cluster's level by them.
  */
 import { NAMES_PER_SMALL_ENTRY_MAX } from './grant/grant-limits.js';
-import { commandFacts, EXPIRING_LOCK_LEVEL } from './model/command-kinds.js';
+import { commandFacts, EXPIRING_LOCK_LEVEL, WITHDRAWAL_LEVEL } from './model/command-kinds.js';
 import type { Command, TxnOp } from './model/command.js';
 import type { NewRequest } from './model/grant-entry.js';
 import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
@@ -21,6 +21,7 @@ export function levelOf(command: Command): number {
   if (reserveUseOf(command) !== undefined) return RESERVE_LEVEL;
   if (command.kind === 'txn') return levelOfOp(command);
   if (command.kind === 'grantAcquire') return levelOfAcquire(command);
+  if (command.kind === 'grantRelease' && command.unlessExtended === true) return WITHDRAWAL_LEVEL;
   if (command.kind === 'leaseRevoke' && command.isForced === true) return FORCED_REVOKE_LEVEL;
   const isSecure = command.kind === 'changeMember' && command.peerUrls.some((url) => url.startsWith('https:'));
   return isSecure ? SECURE_PEERS_LEVEL : (commandFacts(command)?.level ?? 0);

@@ -8,7 +8,7 @@ import type {
 import { unknownKind } from './check-request.js';
 import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
-import { type GrantEntry, isHeld } from './model/grant-entry.js';
+import { type GrantEntry, isExpiring, isHeld } from './model/grant-entry.js';
 import type { CommandResult, Effects } from './model/result.js';
 import { checkOwned } from './grant/check-acquire.js';
 import { type GrantChanges, type GrantTable, NO_GRANT_CHANGES } from './grant/grant-table.js';
@@ -21,10 +21,12 @@ export function applyGrant(store: Store, command: GrantCommand, timeMs: number, 
     case 'grantAcquire':
       return acquire(store, command, timeMs, account);
     case 'grantExtend':
-      return checkOwned(command) ?? extend(store.grants, command, timeMs);
+      return checkOwned(command) ?? extend(store, command, timeMs);
     case 'grantReleaseOwned':
       return checkOwned(command) ?? releaseOwned(store.grants, command, timeMs);
     case 'grantRelease': {
+      if (command.unlessExtended === true && isExtended(store.grants.find(command.attempt)))
+        return effectsOf({ kind: 'grantRelease', released: false }, NO_GRANT_CHANGES);
       const lost = command.isLost && store.grants.find(command.attempt);
       const changes = store.grants.release(command.attempt, command.to, timeMs);
       const effects = effectsOf({ kind: 'grantRelease', released: changes !== undefined }, changes ?? NO_GRANT_CHANGES);
@@ -50,7 +52,7 @@ function acquire(store: Store, request: GrantAcquireCommand, timeMs: number, acc
   const { grants, leases, level } = store;
   if (needsLease(grants, request) && leases.get(request.lease) === undefined)
     return refuse('LEASE_NOT_FOUND', `lease ${request.lease}`);
-  const acquired = grants.acquire(request, timeMs, limitAtLevel(GRANT_NAMES_MAX, level), account);
+  const acquired = grants.acquire(request, timeMs, limitAtLevel(GRANT_NAMES_MAX, level), account, level);
   return 'ok' in acquired ? acquired : effectsOf(acquireResult(grants, acquired.entry), acquired.changes);
 }
 
@@ -59,14 +61,20 @@ function needsLease(grants: GrantTable, { durationMs, lease, attempt }: GrantAcq
   return durationMs === undefined || (lease !== 0n && grants.find(attempt) === undefined);
 }
 
-function extend(grants: GrantTable, command: GrantExtendCommand, timeMs: number): Effects | Refusal {
+function extend({ grants, level }: Store, command: GrantExtendCommand, timeMs: number): Effects | Refusal {
   const { token } = command;
   const holder = grants.findOwned(command);
   if (holder === undefined || (token !== undefined && token !== holder.token))
     return effectsOf(acquireResult(grants, undefined), NO_GRANT_CHANGES);
-  const durationMs = token === undefined ? command.durationMs : Math.max(command.durationMs, holder.durationMs);
-  const changes = grants.extend(holder, durationMs, timeMs);
+  const changes =
+    token === undefined
+      ? grants.extend(holder, command.durationMs, timeMs, level)
+      : grants.restart(holder, Math.max(command.durationMs, holder.durationMs), timeMs);
   return effectsOf(acquireResult(grants, holder), changes);
+}
+
+function isExtended(entry: GrantEntry | undefined): boolean {
+  return entry !== undefined && isExpiring(entry) && entry.isExtended === true;
 }
 
 function releaseOwned(grants: GrantTable, command: GrantReleaseOwnedCommand, timeMs: number): Effects | Refusal {

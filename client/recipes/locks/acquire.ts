@@ -360,10 +360,11 @@ function withdraw(deps: GrantDeps, attempt: Attempt, use: LockLeaseUse, error: u
   return withTimeout(deps.clock, { signal, timeout }, released).catch(() => undefined);
 }
 
-/** Members count the waiters that time out, to find overloaded and blocked locks. */
-export function withdrawalOf({ hasTimedOutInCrowd }: Attempt, error: unknown): ReleaseFlags | undefined {
-  if (hasTimedOutInCrowd === true) return { timedOut: true };
-  return isTimeout(error) ? undefined : { canceled: true };
+/** Returns the flags for the release of a failed attempt. Members count the timeouts, to find overloaded and blocked locks. */
+export function withdrawalOf({ spec, hasTimedOutInCrowd }: Attempt, error: unknown): ReleaseFlags {
+  const flags: ReleaseFlags = spec.expiry === undefined ? {} : { unlessExtended: true };
+  if (hasTimedOutInCrowd === true) return { ...flags, timedOut: true };
+  return isTimeout(error) ? flags : { ...flags, canceled: true };
 }
 
 /**

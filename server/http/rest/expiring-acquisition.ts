@@ -47,12 +47,15 @@ export function acquireExpiring(
   });
 }
 
-/** Releases a request with the member's own permissions. Resolves after the first try, and retries for `retryMs`. */
+/**
+ * Releases a request with the member's own permissions, unless its owner has extended the lock. Resolves after the first
+ * try, and retries for `retryMs`.
+ */
 export async function releaseWithRetry(deps: LockDeps, attempt: string, retryMs = Infinity): Promise<void> {
   const { grants, clock } = deps;
   const deadline = clock.now() + retryMs;
   try {
-    await grants.release({ kind: 'grantRelease', attempt, to: '' }, AS_MEMBER);
+    await grants.release({ kind: 'grantRelease', attempt, to: '', unlessExtended: true }, AS_MEMBER);
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (error.code !== 'STOPPED' && clock.now() < deadline)

@@ -16,8 +16,8 @@ export function grantCommandToWire(command: GrantCommand): WireGrantCommand {
         value: { wish: acquireRequestToWire(command), mayWait: command.mayWait, steals: command.steals === true },
       };
     case 'grantRelease': {
-      const { attempt, to, isLost, isCanceled } = command;
-      return { $case: 'grantRelease', value: { attempt, to, isLost, isCanceled } };
+      const { attempt, to, isLost, isCanceled, unlessExtended } = command;
+      return { $case: 'grantRelease', value: { attempt, to, isLost, isCanceled, unlessExtended } };
     }
     case 'grantForce':
       return { $case: 'grantForce', value: { name: bytesFrom(command.name), token: BigInt(command.token) } };
@@ -46,8 +46,15 @@ export function grantCommandFromWire(command: WireGrantCommand): GrantCommand {
       return steals ? { ...acquire, steals } : acquire;
     }
     case 'grantRelease': {
-      const { attempt, to, isLost, isCanceled } = command.value;
-      return { kind: 'grantRelease', attempt, to, ...(isLost && { isLost }), ...(isCanceled && { isCanceled }) };
+      const { attempt, to, isLost, isCanceled, unlessExtended } = command.value;
+      return {
+        kind: 'grantRelease',
+        attempt,
+        to,
+        ...(isLost && { isLost }),
+        ...(isCanceled && { isCanceled }),
+        ...(unlessExtended && { unlessExtended }),
+      };
     }
     case 'grantForce': {
       const { name, token } = command.value;

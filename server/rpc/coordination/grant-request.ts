@@ -59,13 +59,14 @@ export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
   return command;
 }
 
-export function releaseFrom({ attempt, to, lost, canceled }: GrantReleaseRequest): GrantReleaseCommand {
+export function releaseFrom({ attempt, to, lost, canceled, unlessExtended }: GrantReleaseRequest): GrantReleaseCommand {
   return {
     kind: 'grantRelease',
     attempt: attemptFrom(attempt),
     to: attemptFrom(to),
     ...(lost && { isLost: true }),
     ...(canceled && { isCanceled: true }),
+    ...(unlessExtended && { unlessExtended }),
   };
 }
 

@@ -39,7 +39,7 @@ export interface SessionRequestsDeps {
   readonly member: Pick<Member, 'txn'>;
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'timeToLive'>;
   readonly sessions: SessionMember;
-  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values' | 'joinsCrowd' | 'keeps'>;
+  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values' | 'isExpiring' | 'joinsCrowd' | 'keeps'>;
   readonly limits: KvLimits;
 }
 
@@ -247,6 +247,8 @@ export class SessionRequests {
       case 'grantRelease':
         if ((operation.value.ifSurplus || operation.value.timedOut) && this.#deps.grants.keeps(operation.value))
           return NO_RELEASE;
+        if (operation.value.ifSurplus && this.#deps.grants.isExpiring(operation.value.attempt))
+          return releaseFrom({ ...operation.value, unlessExtended: true });
         return releaseFrom(operation.value);
       case 'grantExtend':
         return extendFrom(operation.value);

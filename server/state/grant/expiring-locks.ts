@@ -1,7 +1,5 @@
 /** Indexes the holders and waiters that have a duration, so that the lock table finds the due ones without a scan. */
 import { Heap } from '../../lib/heap.js';
-import { OwnerTally } from '../../lib/owners.js';
-import { grantBytes } from '../heap-bytes.js';
 import { DELAY_STARTING, type ExpiringEntry } from '../model/grant-entry.js';
 
 /** The heap is rebuilt when it has this many times more items than there are running durations. */
@@ -9,14 +7,18 @@ const STALE_FACTOR = 2;
 const STALE_MIN = 64;
 
 export class ExpiringLocks {
-  /** The holders and waiters by account. Each counts once per lock name. */
-  readonly owners = new OwnerTally();
+  #nameCount = 0;
   /** The holders whose duration has not started yet, by arrival number. */
   readonly #starting = new Map<number, ExpiringEntry>();
   /** The holders with a deadline, by arrival number. */
   readonly #running = new Map<number, ExpiringEntry>();
   /** Also has stale items, which `#running` no longer has. The first item is never stale. */
   readonly #deadlines = new Heap<ExpiringEntry>((a, b) => a.expiresAtMs - b.expiresAtMs || a.place - b.place);
+
+  /** The number of holders and waiters. Each counts once per lock name. */
+  get nameCount(): number {
+    return this.#nameCount;
+  }
 
   get hasHolders(): boolean {
     return this.#starting.size + this.#running.size > 0;
@@ -38,7 +40,7 @@ export class ExpiringLocks {
   }
 
   add(entry: ExpiringEntry): void {
-    this.owners.add(entry.account, entry.names.length, grantBytes(entry));
+    this.#nameCount += entry.names.length;
     if (entry.token === 0) return;
     if (entry.expiresAtMs >= DELAY_STARTING) this.#starting.set(entry.place, entry);
     else {
@@ -48,7 +50,7 @@ export class ExpiringLocks {
   }
 
   remove(entry: ExpiringEntry): void {
-    this.owners.add(entry.account, -entry.names.length, -grantBytes(entry));
+    this.#nameCount -= entry.names.length;
     this.#starting.delete(entry.place);
     if (!this.#running.delete(entry.place)) return;
     const deadlines = this.#deadlines;

@@ -27,7 +27,7 @@ export const GRANT_PRIORITY_MAX = 1_000_000;
 export const LOCK_DELAY_MS_MAX = 3_600_000;
 /**
  * Maximum number of holders plus waiters of expiring locks, each counted once per lock name. No lease removes these
- * holders, so they may take only half of the lock names.
+ * holders, so they may take only half of the lock names. Before it proposes a request, a member counts their lock-delays too.
  */
 export const EXPIRING_LOCKS_MAX = GRANT_NAMES_MAX / 2;
 /** One command stops to end expired locks when it has freed this many lock names. The next command continues. */

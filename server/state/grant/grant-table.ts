@@ -14,6 +14,7 @@ import { grantBytes } from '../heap-bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { GrantClock, StateWrite } from '../model/result.js';
 import type { OwnedLock } from '../model/command.js';
+import { WITHDRAWAL_LEVEL } from '../model/command-kinds.js';
 import { checkAcquire } from './check-acquire.js';
 import { ExpiringLocks } from './expiring-locks.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
@@ -73,6 +74,7 @@ export type GrantView = Pick<
   | 'names'
   | 'find'
   | 'findOwned'
+  | 'mayBeExtended'
   | 'entries'
   | 'isCurrent'
   | 'onLease'
@@ -93,14 +95,26 @@ export class GrantTable {
    * arrival number of their acquire request.
    */
   readonly #delayed = new Map<number, GrantEntry>();
+  /**
+   * The owners of the entries of `#delayed`, by arrival number. The record of a renewed lock has no owner, so this map is
+   * incomplete after a restart, and apply must not depend on it.
+   */
+  readonly #delayedOwners = new Map<number, Owner>();
   readonly #expiring = new ExpiringLocks();
+  /**
+   * The arrival numbers of requests without `isExtended` that this process has followed since before their grant, until their
+   * extension or end. It is not replicated, so apply must not depend on it.
+   */
+  readonly #neverExtended = new Set<number>();
   #clock: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
   /** The names of the locks that the command being applied has changed so far. */
   readonly #dirty = new Set<ByteString>();
   readonly #changed = new Map<number, GrantEntry | undefined>();
   #heapBytes = 0;
-  /** The holders and waiters by the owner of their lease, or by their account. Each counts once per lock name. */
+  /** The holders, waiters and lock-delays by the owner of their lease, or by their account. Each counts once per lock name. */
   readonly owners = new OwnerTally();
+  /** The part of `owners` that expiring locks take. */
+  readonly expiringOwners = new OwnerTally();
   readonly #ownerOf: (lease: bigint) => Owner;
 
   constructor(ownerOf: (lease: bigint) => Owner = () => '') {
@@ -120,10 +134,6 @@ export class GrantTable {
   /** The number of locks that have a holder or waiter. */
   get nameCount(): number {
     return this.#queues.size;
-  }
-  /** The part of `owners` that expiring locks take. */
-  get expiringOwners(): OwnerTally {
-    return this.#expiring.owners;
   }
   get hasExpiringHolders(): boolean {
     return this.#expiring.hasHolders;
@@ -175,6 +185,13 @@ export class GrantTable {
     return holder !== undefined && isExpiring(holder) && isHeld(holder) && holder.owner === owner ? holder : undefined;
   }
 
+  /** Whether the request `attempt` holds an expiring lock, and this member cannot rule out an extension by its owner ID. */
+  mayBeExtended(attempt: string): boolean {
+    const entry = this.#attempts.get(attempt);
+    if (entry === undefined || !isExpiring(entry) || !isHeld(entry)) return false;
+    return entry.isExtended ?? !this.#neverExtended.has(entry.place);
+  }
+
   /** Whether `token` is the fencing token of a current holder of `name`. */
   isCurrent(name: ByteString, token: number): boolean {
     return this.#queues.get(name)?.held(token) !== undefined;
@@ -194,7 +211,7 @@ export class GrantTable {
    * with a known request ID (`attempt`) returns the existing holder or waiter. If the request would have to wait and
    * `mayWait` is false, nothing changes and the result's `entry` is undefined.
    */
-  acquire(request: NewRequest, timeMs: number, namesMax = GRANT_NAMES_MAX, account: Owner = ''): Acquired {
+  acquire(request: NewRequest, timeMs: number, namesMax = GRANT_NAMES_MAX, account: Owner = '', level = 0): Acquired {
     const { mayWait, steals } = request;
     const malformed = checkAcquire(request);
     if (malformed !== undefined) return malformed;
@@ -207,7 +224,7 @@ export class GrantTable {
     const entry = newEntry(request, place, timeMs, account);
     if (!mayWait && !this.#hasRoom(entry)) return { entry: undefined, changes: NO_GRANT_CHANGES };
     this.#clock = { ...this.#clock, lastPlace: place };
-    this.#insert(entry);
+    this.#insert(isExpiring(entry) ? this.#notExtended(entry, level) : entry);
     const lost = steals === true ? this.#evictHolders(request) : undefined;
     const changes = this.#finish(timeMs);
     return { entry: this.#attempts.get(request.attempt), changes: lost === undefined ? changes : { ...changes, lost } };
@@ -239,8 +256,17 @@ export class GrantTable {
     return this.#finish(timeMs);
   }
 
+  /** Like `restart`, for a caller that has named only the owner ID, and so may not be the process that acquired the lock. */
+  extend(holder: ExpiringEntry, durationMs: number, timeMs: number, level: number): GrantChanges {
+    this.#neverExtended.delete(holder.place);
+    const extended = withDuration(holder, durationMs);
+    const recorded: ExpiringEntry = level >= WITHDRAWAL_LEVEL ? { ...extended, isExtended: true } : extended;
+    this.#replace(holder, recorded);
+    return this.#finish(timeMs);
+  }
+
   /** Restarts the duration of an expiring lock. */
-  extend(holder: ExpiringEntry, durationMs: number, timeMs: number): GrantChanges {
+  restart(holder: ExpiringEntry, durationMs: number, timeMs: number): GrantChanges {
     this.#replace(holder, withDuration(holder, durationMs));
     return this.#finish(timeMs);
   }
@@ -298,9 +324,19 @@ export class GrantTable {
       this.#clock = record.clock;
       return;
     }
-    this.#insert(record.entry);
+    const { entry } = record;
+    if (isExpiring(entry) && entry.barsUntilMs > 0) this.#delayedOwners.set(entry.place, entry.account);
+    if (isExpiring(entry) && entry.token === 0) this.#neverExtended.add(entry.place);
+    this.#insert(entry);
     this.#dirty.clear();
     this.#changed.clear();
+  }
+
+  /** Records that a new request has not been extended: in its entry if the feature level allows that, and else locally. */
+  #notExtended(entry: ExpiringEntry, level: number): ExpiringEntry {
+    if (level >= WITHDRAWAL_LEVEL) return { ...entry, isExtended: false };
+    this.#neverExtended.add(entry.place);
+    return entry;
   }
 
   #advanceDurations(timeMs: number): void {
@@ -339,7 +375,7 @@ export class GrantTable {
       return refuse('TOO_MANY_GRANTS', `${this.#queues.size} names and ${newNames} new ones, at most ${namesMax}`);
     }
     if (request.durationMs !== undefined) {
-      const { count } = this.expiringOwners.total;
+      const count = this.#expiring.nameCount;
       const max = withReserve(EXPIRING_LOCKS_MAX);
       if (count + request.names.length > max)
         return refuse(
@@ -371,7 +407,10 @@ export class GrantTable {
   #end(entry: GrantEntry, end: GrantEnd): void {
     const isLoss = end === 'leaseExpired' || end === 'forced' || end === 'durationOver';
     this.#delete(entry);
+    this.#neverExtended.delete(entry.place);
+    this.#delayedOwners.delete(entry.place);
     if (!isLoss || !isHeld(entry) || entry.lockDelayMs === 0) return;
+    this.#delayedOwners.set(entry.place, this.#currentOwner(entry));
     this.#insert({ ...entry, barsUntilMs: DELAY_NOT_STARTED });
   }
 
@@ -438,8 +477,9 @@ export class GrantTable {
         const onLease = this.#leases.get(entry.lease) ?? new Map<number, GrantEntry>();
         this.#leases.set(entry.lease, onLease.set(entry.place, entry));
       }
-      this.#count(entry, 1);
+      this.#addLoad(entry, 1);
     }
+    this.#tally(entry, 1);
     this.#changed.set(entry.place, entry);
     this.#heapBytes += grantBytes(entry);
   }
@@ -459,17 +499,30 @@ export class GrantTable {
       const onLease = this.#leases.get(entry.lease);
       onLease?.delete(entry.place);
       if (onLease?.size === 0) this.#leases.delete(entry.lease);
-      this.#count(entry, -1);
+      this.#addLoad(entry, -1);
     }
+    this.#tally(entry, -1);
     this.#changed.set(entry.place, undefined);
     this.#heapBytes -= grantBytes(entry);
   }
 
-  /** Adds a holder or waiter to the load of its owner and its lease, or subtracts it. */
-  #count(entry: GrantEntry, sign: 1 | -1): void {
+  #currentOwner(entry: GrantEntry): Owner {
+    return isExpiring(entry) ? entry.account : this.#ownerOf(entry.lease);
+  }
+
+  /** Adds an entry to the usage of its owner, or subtracts it. */
+  #tally(entry: GrantEntry, sign: 1 | -1): void {
+    const owner = entry.barsUntilMs > 0 ? this.#delayedOwners.get(entry.place) : this.#currentOwner(entry);
+    if (owner === undefined) return;
+    const count = sign * entry.names.length;
+    const bytes = sign * grantBytes(entry);
+    this.owners.add(owner, count, bytes);
+    if (isExpiring(entry)) this.expiringOwners.add(owner, count, bytes);
+  }
+
+  /** Adds a holder or waiter to the load of its lease, or subtracts it. */
+  #addLoad(entry: GrantEntry, sign: 1 | -1): void {
     const { lease } = entry;
-    const owner = isExpiring(entry) ? entry.account : this.#ownerOf(lease);
-    this.owners.add(owner, sign * entry.names.length, sign * grantBytes(entry));
     const extra = extraLoadOf(entry);
     if (extra === 0 || lease === 0n) return;
     const load = (this.#extraLoads.get(lease) ?? 0) + sign * extra;

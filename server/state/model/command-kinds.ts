@@ -16,6 +16,8 @@ interface CommandFacts {
 }
 
 export const EXPIRING_LOCK_LEVEL = 9;
+/** From this level on, the state records extensions, and a release can spare an extended lock. */
+export const WITHDRAWAL_LEVEL = 10;
 
 const COMMAND_KINDS = {
   put: { level: 0, isSessionWrite: true, access: 'keys', changesData: true },

@@ -268,6 +268,8 @@ export interface GrantReleaseCommand extends LossReport {
   readonly to: string;
   /** The waiter has not reached its timeout. Like `isLost`, it must not affect replicated state. */
   readonly isCanceled?: true;
+  /** Spares an expiring lock that its owner has extended, because another process may rely on that extension. */
+  readonly unlessExtended?: true;
 }
 
 /** Removes a lock's holder at an operator's request. */

@@ -78,6 +78,11 @@ export interface ExpiringEntry extends GrantEntry {
   readonly expiresAtMs: number;
   /** The user or client against whose limits the entry counts, because it has no lease that would show that. */
   readonly account: Owner;
+  /**
+   * Whether the lock has been extended by its owner ID alone. Absent if the state does not show that, because the request
+   * precedes feature level 10, or because the cluster has lost log entries.
+   */
+  readonly isExtended?: boolean;
 }
 
 export function isExpiring(entry: GrantEntry): entry is ExpiringEntry {
@@ -125,6 +130,11 @@ export function newEntry(request: NewRequest, place: number, cameMs: number, acc
 /** Returns the holder of an expiring lock with a duration that is yet to start. */
 export function withDuration(holder: ExpiringEntry, durationMs: number): ExpiringEntry {
   return { ...holder, lease: 0n, durationMs, expiresAtMs: DELAY_NOT_STARTED };
+}
+
+/** Returns the holder of an expiring lock after the loss of log entries, which may have extended it. */
+export function withLostExtensions({ isExtended: _, ...holder }: ExpiringEntry): ExpiringEntry {
+  return withDuration(holder, holder.durationMs);
 }
 
 /** Marks a request that stole its lock. It is above every priority that a client can request. */

@@ -42,6 +42,7 @@ export function encodeGrant(entry: GrantEntry): Uint8Array {
   };
   if (isExpiring(entry)) {
     message.expiresAtMs = BigInt(entry.expiresAtMs);
+    message.isExtended = entry.isExtended;
     if (typeof entry.account === 'number') message.user = BigInt(entry.account);
     else message.client = entry.account;
   }
@@ -62,9 +63,14 @@ export function decodeGrant(payload: Buffer): GrantEntry {
     barsUntilMs: safeInteger(barsUntilMs),
   };
   if (!isExpiring(entry)) return entry;
-  const { expiresAtMs = 0n, user, client = '' } = stored;
+  const { expiresAtMs = 0n, user, client = '', isExtended } = stored;
   const account = user === undefined ? client : safeInteger(user);
-  const expiring: ExpiringEntry = { ...entry, expiresAtMs: safeInteger(expiresAtMs), account };
+  const expiring: ExpiringEntry = {
+    ...entry,
+    expiresAtMs: safeInteger(expiresAtMs),
+    account,
+    ...(isExtended !== undefined && { isExtended }),
+  };
   return expiring;
 }
 

@@ -103,7 +103,7 @@ describe('POST /locks/NAME?owner', () => {
     ['DELETE', 'a?owner=x&ttl=5', '"ttl" is unknown'],
   ])('and its related routes reject %s %s', async (method, path, text) => {
     expect(await send(method, path)).toMatchObject({ status: 400, body: expect.stringContaining(text) });
-    expect([...leftovers(), member.node.machine.level < 9]).toEqual([0, 0, true]);
+    expect(leftovers()).toEqual([0, 0]);
   });
 
   it('returns 409 to another owner and to the holder itself, and leaves the lock unchanged', async () => {
@@ -195,6 +195,14 @@ describe('POST /locks/NAME?owner', () => {
   it.each(['a?owner=x', 'a'])('does not report %s as held if no leader accepts the request', async (path) => {
     member.grants.acquire = () => Promise.reject(new QuorateError('DEADLINE_EXCEEDED', 'no leader'));
     expect(await send('POST', path)).toMatchObject({ status: 504, body: expect.stringContaining('no leader') });
+  });
+
+  it('keeps a lock whose outcome is unknown if its owner has extended it', async () => {
+    after('grantAcquire', async () => {
+      await send('PUT', 'a/renew?owner=x&ttl=60');
+      throw new QuorateError('OUTCOME_UNKNOWN');
+    });
+    expect([(await send('POST', 'a?owner=x&ttl=60')).status, holder()?.owner]).toEqual([504, 'x']);
   });
 
   it('releases a try-lock whose outcome is unknown', async () => {

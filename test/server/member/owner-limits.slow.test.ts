@@ -146,3 +146,27 @@ it('a refusal does not reveal the user who owns the lease of a lock', async () =
   vi.spyOn(machine.grants, 'size', 'get').mockReturnValue(withReserve(STATE_LIMITS.entries.limit));
   await expect(cluster.run(member.grants.acquire(acquire('a', 1n)))).rejects.toThrow("the lease's owner has 0");
 });
+
+it('names in their lock-delay count for the limit on expiring locks, without a new feature level', async () => {
+  const { cluster, connect, machine } = await start();
+  const [leaky, good] = [await connect('leaky'), await connect('good')];
+  const options = { duration: 3_000, lockDelay: 600_000 };
+  await cluster.run(leaky.multiLock(['a', 'b']).acquire(options));
+  await cluster.clock.advance(4_000);
+  expect(machine.grants.hasExpiringHolders).toBe(false);
+  machine.grants.expiringOwners.add('leaky', STATE_LIMITS.expiring.limit - 2, 0);
+  await expect(cluster.run(leaky.mutex('c').tryAcquire(options))).rejects.toThrow('client:leaky has 50000');
+  expect(await cluster.run(good.mutex('c').tryAcquire(options))).not.toBeNull();
+  expect(machine.level).toBe(9);
+});
+
+it('the names of a renewed lock count for the owner of its lease until its lock-delay ends', async () => {
+  const { cluster, connect, member, machine } = await start();
+  const client = await connect('leaky');
+  const lease = await cluster.run(client.lease.grant({ ttl: 60_000 }));
+  await cluster.run(client.multiLock(['a', 'b']).acquire({ lease, lockDelay: 5_000 }));
+  for (const { id } of [...machine.leases.all()]) await cluster.run(member.leases.revoke(id));
+  expect([machine.leases.size, machine.grants.owners.of('leaky').count]).toEqual([0, 2]);
+  await cluster.clock.advance(30_000);
+  expect([machine.grants.size, machine.grants.owners.total.count]).toEqual([0, 0]);
+});

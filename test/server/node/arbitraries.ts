@@ -114,8 +114,12 @@ export const grantEntry: fc.Arbitrary<GrantEntry> = fc
   .map(([request, state]) => ({ ...request, ...state }));
 
 export const expiringEntry: fc.Arbitrary<GrantEntry> = fc
-  .tuple(grantEntry, fc.record({ durationMs: uint32, expiresAtMs: safe, account: fc.oneof(text, safe) }))
-  .map(([entry, expiry]) => ({ ...entry, ...expiry }));
+  .tuple(
+    grantEntry,
+    fc.record({ durationMs: uint32, expiresAtMs: safe, account: fc.oneof(text, safe) }),
+    fc.constantFrom({}, { isExtended: false }, { isExtended: true }),
+  )
+  .map(([entry, expiry, extension]) => ({ ...entry, ...expiry, ...extension }));
 
 export const command: fc.Arbitrary<Command> = fc.oneof(
   fc.tuple(put, fc.constantFrom('records' as const, 'data' as const)).map(([one, reserve]) => ({ ...one, reserve })),
@@ -155,6 +159,12 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record(extension),
   fc.record({ ...extension, token: safe }),
   fc.record({ kind: fc.constant('grantReleaseOwned' as const), ...owned }),
+  fc.record({
+    kind: fc.constant('grantRelease' as const),
+    attempt: text,
+    to: text,
+    unlessExtended: fc.constant(true as const),
+  }),
   fc.record({
     kind: fc.constant('changeAlarm' as const),
     change: fc.constantFrom('raise' as const, 'clear' as const),

@@ -12,6 +12,7 @@ export const NO_GRANTS: GrantMember = {
   force: unexpected,
   subscribe: unexpected,
   nameCount: unexpected,
+  isExpiring: unexpected,
   joinsCrowd: unexpected,
   keeps: unexpected,
   granted: unexpected,

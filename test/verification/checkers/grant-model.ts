@@ -17,6 +17,8 @@ export interface ModelEntry {
   /** For a lost grant, the number of cluster time entries since the loss. The second one starts the lock-delay. */
   timeEntries: number;
   value: string;
+  /** Set by an extension without a token. */
+  isExtended?: true;
   /** Set while the entry holds an expiring lock. The second cluster time entry starts the duration. */
   expiry?: { readonly durationMs: number; timeEntries: number; atMs: number };
 }
@@ -79,6 +81,7 @@ export class GrantModel {
     const entry = this.owned(lock);
     if (entry?.expiry === undefined || (token !== undefined && token !== entry.token)) return undefined;
     entry.expiry = expiryAfter(token === undefined ? durationMs : Math.max(durationMs, entry.expiry.durationMs));
+    if (token === undefined) entry.isExtended = true;
     return entry;
   }
 

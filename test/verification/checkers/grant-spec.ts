@@ -125,7 +125,8 @@ export class GrantSpec {
         const { attempt, to } = command;
         if (!check(this.#mayFollow(attempt, to) ? undefined : 'GRANT_NOT_FOUND')) return true;
         const isWaiting = this.#model.living(attempt)?.token === 0;
-        const released = this.#model.release(attempt, to);
+        const isSpared = command.unlessExtended === true && this.#model.living(attempt)?.isExtended === true;
+        const released = !isSpared && this.#model.release(attempt, to);
         if (isWaiting) this.counts.abandoned += 1;
         if (outcome.ok && (outcome.result.kind !== 'grantRelease' || outcome.result.released !== released)) {
           complaints.push(`the release of ${attempt} did not return ${released}`);

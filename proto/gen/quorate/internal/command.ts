@@ -696,7 +696,11 @@ export interface GrantReleaseCommand {
     | boolean
     | undefined;
   /** The waiter leaves for another reason than a timeout. It affects only findings, so it needs no feature level. */
-  isCanceled?: boolean | undefined;
+  isCanceled?:
+    | boolean
+    | undefined;
+  /** Spares a holder whose `is_extended` is true. Requires feature level 10. */
+  unlessExtended?: boolean | undefined;
 }
 
 /** Forcibly releases a lock, semaphore permit or leadership at an operator's request. */
@@ -4407,7 +4411,7 @@ export const GrantWish: MessageFns<GrantWish> = {
 };
 
 function createBaseGrantReleaseCommand(): GrantReleaseCommand {
-  return { attempt: "", to: "", isLost: undefined, isCanceled: undefined };
+  return { attempt: "", to: "", isLost: undefined, isCanceled: undefined, unlessExtended: undefined };
 }
 
 export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
@@ -4423,6 +4427,9 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
     }
     if (message.isCanceled !== undefined) {
       writer.uint32(32).bool(message.isCanceled);
+    }
+    if (message.unlessExtended !== undefined) {
+      writer.uint32(40).bool(message.unlessExtended);
     }
     return writer;
   },
@@ -4472,6 +4479,14 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
             message.isCanceled = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.unlessExtended = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4493,6 +4508,7 @@ export const GrantReleaseCommand: MessageFns<GrantReleaseCommand> = {
     message.to = object.to ?? "";
     message.isLost = object.isLost ?? undefined;
     message.isCanceled = object.isCanceled ?? undefined;
+    message.unlessExtended = object.unlessExtended ?? undefined;
     return message;
   },
 };

@@ -351,7 +351,14 @@ export interface StoredGrant {
     | bigint
     | undefined;
   /** For an expiring lock without a user: the name of the client that requested it. May be empty. */
-  client?: string | undefined;
+  client?:
+    | string
+    | undefined;
+  /**
+   * For an expiring lock: whether it has been extended by its owner ID alone. Absent if that is not known. Requires
+   * feature level 10.
+   */
+  isExtended?: boolean | undefined;
 }
 
 /** The cluster-wide authentication settings. */
@@ -2464,6 +2471,7 @@ function createBaseStoredGrant(): StoredGrant {
     expiresAtMs: undefined,
     user: undefined,
     client: undefined,
+    isExtended: undefined,
   };
 }
 
@@ -2526,6 +2534,9 @@ export const StoredGrant: MessageFns<StoredGrant> = {
     }
     if (message.client !== undefined) {
       writer.uint32(90).string(message.client);
+    }
+    if (message.isExtended !== undefined) {
+      writer.uint32(96).bool(message.isExtended);
     }
     return writer;
   },
@@ -2641,6 +2652,14 @@ export const StoredGrant: MessageFns<StoredGrant> = {
             message.client = reader.string();
             continue;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.isExtended = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2673,6 +2692,7 @@ export const StoredGrant: MessageFns<StoredGrant> = {
       : undefined;
     message.user = (object.user !== undefined && object.user !== null) ? BigInt(object.user) : undefined;
     message.client = object.client ?? undefined;
+    message.isExtended = object.isExtended ?? undefined;
     return message;
   },
 };

@@ -300,7 +300,15 @@ export interface GrantReleaseRequest {
     | boolean
     | undefined;
   /** The waiter leaves for another reason than a timeout, so the lock does not count as blocked. */
-  canceled?: boolean | undefined;
+  canceled?:
+    | boolean
+    | undefined;
+  /**
+   * The request is for an expiring lock, and its caller has not received the lock. If the owner has extended that lock,
+   * it stays held, and the response is `released: false`. This raises the cluster to feature level 10. While the cluster
+   * cannot reach that level, the lock is released in any case.
+   */
+  unlessExtended?: boolean | undefined;
 }
 
 /** The result of a release. */
@@ -1374,7 +1382,15 @@ export const GrantNotice: MessageFns<GrantNotice> = {
 };
 
 function createBaseGrantReleaseRequest(): GrantReleaseRequest {
-  return { attempt: "", to: "", ifSurplus: undefined, timedOut: undefined, lost: undefined, canceled: undefined };
+  return {
+    attempt: "",
+    to: "",
+    ifSurplus: undefined,
+    timedOut: undefined,
+    lost: undefined,
+    canceled: undefined,
+    unlessExtended: undefined,
+  };
 }
 
 export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
@@ -1396,6 +1412,9 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     }
     if (message.canceled !== undefined) {
       writer.uint32(48).bool(message.canceled);
+    }
+    if (message.unlessExtended !== undefined) {
+      writer.uint32(56).bool(message.unlessExtended);
     }
     return writer;
   },
@@ -1461,6 +1480,14 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
             message.canceled = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.unlessExtended = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1484,6 +1511,7 @@ export const GrantReleaseRequest: MessageFns<GrantReleaseRequest> = {
     message.timedOut = object.timedOut ?? undefined;
     message.lost = object.lost ?? undefined;
     message.canceled = object.canceled ?? undefined;
+    message.unlessExtended = object.unlessExtended ?? undefined;
     return message;
   },
 };

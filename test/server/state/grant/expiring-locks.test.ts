@@ -120,6 +120,20 @@ describe('an expiring lock', () => {
     expect(state.grants.find('next')?.token).toBe(2);
   });
 
+  it('counts for its account during its lock-delay, also after a restart', () => {
+    const table = new GrantTable();
+    table.acquire(tryLock('a', { names: ['m', 'n'], lockDelayMs: 1_000 }), 0, undefined, 'checkout');
+    for (const ms of [0, 0, 501]) table.advance(ms);
+    const restored = new GrantTable();
+    for (const entry of table.entries()) restored.restore({ kind: 'putGrant', entry });
+    for (const one of [table, restored]) {
+      const counts = () => [one.owners, one.expiringOwners].map((tally) => tally.of('checkout').count);
+      expect([one.find('a'), counts()]).toEqual([undefined, [2, 2]]);
+      for (const ms of [501, 501, 1_501]) one.advance(ms);
+      expect(counts()).toEqual([0, 0]);
+    }
+  });
+
   it.each([
     [{ durationMs: 0 }, 'a duration in ms of 0, from 1'],
     [{ durationMs: DURATION_MS_MAX + 1 }, `to ${DURATION_MS_MAX}`],
@@ -174,5 +188,13 @@ describe('many expiring locks', () => {
     expect(apply(acquire('renewed', 1n)).outcome).toMatchObject({ ok: true });
     expect(advanceTo(0, 0, 501)?.grantNames).toHaveLength(EXPIRE_NAMES_TARGET);
     expect(state.grants.needsClusterTime(501)).toBe(true);
+  });
+
+  it('do not count for the limit of apply during their lock-delay, so that stored logs replay identically', () => {
+    const { apply } = start();
+    for (let at = 0; at < withReserve(EXPIRING_LOCKS_MAX) / 125; at += 1)
+      apply(tryLock(`a${at}`, { names: lockNames(125, `${at}/`), lockDelayMs: 1_000 }));
+    apply({ kind: 'grantForce', name: lockNames(1, '0/')[0] ?? '', token: 1 });
+    expect(apply(tryLock('last')).outcome).toMatchObject({ ok: true });
   });
 });

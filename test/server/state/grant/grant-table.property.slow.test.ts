@@ -223,11 +223,11 @@ class Run {
       }
       deepStrictEqual([one.clock.lastPlace, one.clock.lastToken], [this.model.lastPlace, this.model.lastToken]);
       deepStrictEqual(one.size, this.model.entries.length);
-      const expiring = this.model.entries.filter(({ request, barsUntilMs }) => request.durationMs && barsUntilMs === 0);
+      const expiring = this.model.entries.filter(({ request }) => request.durationMs);
       deepStrictEqual(one.expiringOwners.total.count, expiring.flatMap(({ request }) => request.names).length);
       deepStrictEqual(
         one.hasExpiringHolders,
-        expiring.some(({ token }) => token > 0),
+        expiring.some(({ token, barsUntilMs }) => token > 0 && barsUntilMs === 0),
       );
     }
     this.#checkInvariants();

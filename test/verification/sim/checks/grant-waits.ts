@@ -73,6 +73,10 @@ export class GrantWaits implements GrantMember {
   values(...args: Parameters<GrantMember['values']>): ReturnType<GrantMember['values']> {
     return this.#deps.grants.values(...args);
   }
+  isExpiring(attempt: string): boolean {
+    return this.#deps.grants.isExpiring(attempt);
+  }
+
   nameCount(attempt: string): number {
     return this.#deps.grants.nameCount(attempt);
   }

@@ -48,8 +48,8 @@ export const EXPIRING_LOCK_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'backup/restored-locks.ts',
-        find: 'isHeld(holder) ? withDuration(holder, holder.durationMs) : holder',
-        replace: 'isHeld(holder) && false ? withDuration(holder, holder.durationMs) : holder',
+        find: 'isHeld(holder) ? withLostExtensions(holder) : holder',
+        replace: 'isHeld(holder) && false ? withLostExtensions(holder) : holder',
       },
     ],
   },

@@ -2,6 +2,7 @@
  * Simulates a mixed-version cluster, with upgrades and downgrades while it runs. Compaction stands in for a command
  * that only the newer release supports: a member on the older release must never have to apply it.
  */
+import type { LogFields } from '../../../../server/lib/logger.js';
 import type { Random } from '../../../../server/lib/random.js';
 import { LEVEL_RAISED } from '../../../../server/node/propose/cluster-level.js';
 import { type Features, FEATURES } from '../../../../server/node/options.js';
@@ -112,11 +113,11 @@ export class Releases {
   }
 
   /**
-   * Inspects a member's log message. When a leader raises the feature level, checks that it reaches every member,
+   * Inspects a member's log message. When a leader raises the newer level, checks that it reaches every member,
    * and that all of them run the newer release.
    */
-  logged(id: NodeId, message: string): void {
-    if (this.#strength === undefined || message !== LEVEL_RAISED) return;
+  logged(id: NodeId, message: string, { featureLevel }: LogFields): void {
+    if (this.#strength === undefined || message !== LEVEL_RAISED || featureLevel !== NEW_LEVEL) return;
     const { hosts, report } = this.#world;
     const conf = hosts.get(id)?.incarnation?.running?.node.core.conf;
     for (const member of [...(conf?.voters ?? []), ...(conf?.learners ?? [])]) {

@@ -596,7 +596,7 @@ export class World {
   #logger(id: NodeId): Logger {
     const log = (message: string, fields: LogFields = {}): void => {
       this.trace.note(() => `m${id} logs: ${message} ${Object.values(fields).join(' ')}`);
-      this.releases.logged(id, message);
+      this.releases.logged(id, message, fields);
     };
     return { debug: log, info: log, warn: log, error: log };
   }
