@@ -5,6 +5,7 @@ import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { GrantNotices } from './calls/session/grant-notices.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
 import type { RangeChunk } from './calls/stream/range-stream.js';
+import type { WatchStart } from './calls/watch-starts.js';
 import type { CronJob } from './recipes/cron/run.js';
 import type { Schedule } from './recipes/cron/schedule.js';
 import { Schedules } from './recipes/cron/schedules.js';
@@ -42,6 +43,7 @@ import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
 import { invalid } from './core/numbers.js';
 import { checkOptions } from './core/option-names.js';
+import type { PlainOptions } from './core/plain-options.js';
 import { describeTimeouts } from './calls/timeout-errors.js';
 import type { History } from './calls/history.js';
 import type { TokenMonitor } from './core/token-monitor.js';
@@ -82,6 +84,7 @@ export interface ClientDeps extends LeaseDeps {
   readonly admission: Admission;
   readonly dropped: DroppedCalls;
   readonly openWatch: WatchDeps['open'];
+  readonly markWatchStart: () => WatchStart;
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
   readonly board: StatusEmitter;
   /** Estimates the quorum clock in Unix milliseconds. Undefined until a member sends its time. */
@@ -154,7 +157,7 @@ export class Client implements AsyncDisposable {
   readonly #onceResults: OnceResults;
   readonly #tasks = new RunningTasks();
   readonly #watches: OpenWatches;
-  readonly #watchLoop: OpenWatch = (range, options) => this.watch(range, options);
+  readonly #watchLoop: OpenWatch = (range, options) => this.#openWatch(range, options, 'loop');
   readonly #watchWait: OpenWatch = (range, options) => this.#openWatch(range, options, 'wait');
   readonly #closing: Closing;
 
@@ -209,6 +212,7 @@ export class Client implements AsyncDisposable {
     this.#watches = new OpenWatches({
       endLoop,
       open: deps.openWatch,
+      markStart: deps.markWatchStart,
       read: (range, options) => this.kv.list(range, { timeout: innerTimeoutMs(deps), ...options }),
       pause: (failures, signal) => pause(deps.clock, backoffMs(failures, deps.random), signal),
     });
@@ -408,7 +412,11 @@ export class Client implements AsyncDisposable {
     return new Feed(this.#recipeDeps, { name, sinkName: stored.toString() }, lock, options);
   }
 
-  /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
+  /**
+   * Watches a key or range, and resumes after reconnects. The watch delivers the writes that this client sends after this
+   * call, and any client's writes that follow such a request. It uses no resources until it is iterated, and leaving the
+   * loop ends it.
+   */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     options ??= {};
     checkOptions('client.watch', options, WATCH_OPTIONS);
@@ -427,7 +435,7 @@ export class Client implements AsyncDisposable {
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
-  status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
+  status(options: { readonly signal?: AbortSignal } & PlainOptions = {}): AsyncIterableIterator<Status> {
     checkOptions('client.status', options, { signal: true });
     return this.#deps.board.listen(options.signal);
   }

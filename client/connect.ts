@@ -1,6 +1,7 @@
 /** The composition root: creates the parts of a client and wires them together. */
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
+import { NO_VERIFICATION } from '#common/connection-settings.js';
 import { parseEndpoints } from '#common/endpoints.js';
 import { Admin, type AdminClient } from './admin/admin.js';
 import type { AdminRpcDeps } from './admin/rpc.js';
@@ -14,9 +15,7 @@ import {
   CONNECT_OPTIONS,
   type ConnectOptions,
   proxyOf,
-  TLS_OPTIONS,
   tlsOf,
-  tlsWarnings,
   usesWorker,
   type WithPasswordFile,
 } from './api/connect-options.js';
@@ -45,9 +44,10 @@ import { UnaryCaller } from './calls/unary-caller.js';
 import { streamRange } from './calls/stream/range-stream.js';
 import { WatchStream, type WatchStreamOptions } from './calls/stream/watch-stream.js';
 import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.js';
+import { WatchStarts } from './calls/watch-starts.js';
 import { describeWrongPort } from './calls/wrong-port.js';
 import { isRecord, wrongType } from './core/argument-types.js';
-import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
+import { environmentSettings } from './core/environment.js';
 import type { Revision } from './core/ids.js';
 import { LoadControl } from './core/load-control.js';
 import { MemberTime } from './core/member-time.js';
@@ -97,7 +97,6 @@ function isOptions(target: unknown): target is OptionsFirst<object> {
   return isRecord(target) && !('inProcess' in (target as object));
 }
 
-/** Rejects unknown options: with a misspelled `endpoints`, the client would use the cluster in the environment. */
 function splitTarget(method: string, given: OptionsFirst<object>, known: KnownOptions): [Target | undefined, object] {
   checkOptions(method, given, { endpoints: true, ...known });
   const { endpoints, ...options } = given;
@@ -124,10 +123,8 @@ export async function connect(
 ): Promise<Client> {
   if (options === OMITTED && isOptions(target)) return connect(...splitTarget('connect', target, CONNECT_OPTIONS));
   if (options === null) throw wrongType('the options of connect must be an object', options);
-  if (target === undefined) {
-    const { endpoints, ...settings } = readEnvironment(options);
-    return connect(endpoints, { ...settings, ...options });
-  }
+  checkOptions('connect', options, CONNECT_OPTIONS);
+  if (target === undefined) return connect(...withEnvironment(options));
   const deps = createCheckedDeps(target, options);
   const { signal } = options;
   try {
@@ -222,24 +219,17 @@ export function createAdmin(
     return createAdmin(...splitTarget('createAdmin', target, ADMIN_OPTIONS));
   options ??= {};
   checkOptions('createAdmin', options, ADMIN_OPTIONS);
-  if (target === undefined) {
-    const { endpoints, ...settings } = readEnvironment(options);
-    return createAdmin(endpoints, { ...settings, ...options });
-  }
+  if (target === undefined) return createAdmin(...withEnvironment(options));
   // A random source that always returns 0 makes the admin client start at the first endpoint.
   const deps = createCheckedDeps(target, { ...options, random: { below: () => 0 } });
   return Object.assign(new Admin(deps), { close: deps.end });
 }
 
-/** @internal */
-export function readEnvironment({
-  logger = createWarningLogger(),
-}: WithPasswordFile<AdminOptions>): EnvironmentSettings {
-  const settings = environmentSettings(process.env);
-  checkTypes({ logger });
-  const warning = ignoredVariablesWarning(process.env);
-  if (warning !== undefined) guardedLogger(logger).warn(warning);
-  return settings;
+/** @internal Returns the endpoints of the environment, and `options` with its TLS settings and login as defaults. */
+export function withEnvironment<Options extends WithPasswordFile<AdminOptions>>(options: Options): [string, Options] {
+  const { endpoints, ...defaults } = environmentSettings(process.env);
+  const { tls = defaults.tls, auth = defaults.auth } = options;
+  return [endpoints, { ...options, tls, auth }];
 }
 
 /**
@@ -292,7 +282,6 @@ function createDeps(
   options: WithPasswordFile<ConnectOptions>,
   memberEnded?: Promise<unknown>,
 ): SharedDeps {
-  checkOptions('connect', options, CONNECT_OPTIONS);
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth } = options;
   const { clock = systemClock, logger: given = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
@@ -301,10 +290,9 @@ function createDeps(
   const logger = guardedLogger(given);
   const random = clientRandom(options.random, { below: randomInt });
   const { addresses, isSecure } = parseEndpoints(endpoints, invalidArgument);
-  const tls = tlsOf(options.tls ?? isSecure);
+  const tls = tlsOf(options.tls, isSecure);
   checkOptions('auth', auth, AUTH_OPTIONS);
-  if (typeof options.tls === 'object') checkOptions('tls', options.tls, TLS_OPTIONS);
-  for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
+  if (tls?.insecureSkipVerify === true) logger.warn(NO_VERIFICATION);
   const transport: Transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
   const loaded = auth && loadCredentials(auth, logger);
   const credentials = loaded && new CredentialSource(loaded, readPassword, clock, logger);
@@ -488,6 +476,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     deps.renewer?.useCluster(clusterId);
   });
   const admin = new Admin(deps);
+  const watchStarts = new WatchStarts(new TracedCaller(caller), history);
   const state = (): ClientState => {
     const { state: callerState = 'connected' } = caller;
     return callerState === 'connected' ? deps.openStreams.state : callerState;
@@ -503,7 +492,8 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
       state,
       isEnabled: () => isExactlyOnce() && !deps.isSimulated && !hasFakeTimers(),
     }),
-    caller: new TracedCaller(caller),
+    caller: watchStarts,
+    markWatchStart: () => watchStarts.mark(),
     isExactlyOnce,
     leaseKeeper,
     onLeaseEvent(event, isUnused) {

@@ -9,8 +9,8 @@ import {
   connectOnce,
   createCheckedDeps,
   type InProcessServer,
-  readEnvironment,
   type SharedDeps,
+  withEnvironment,
 } from './connect.js';
 import { ConnectFailures } from './connect-failures.js';
 import { invalid } from './core/numbers.js';
@@ -48,8 +48,7 @@ export function createClient(options: WithPasswordFile<CreateClientOptions> = {}
   }
   checkOptions('createClient', options, CREATE_CLIENT_OPTIONS);
   const { endpoints: given, ...own } = options;
-  const { endpoints, ...environment } = given === undefined ? readEnvironment(own) : { endpoints: given };
-  const settings: WithPasswordFile<ConnectOptions> = { ...environment, ...own };
+  const [endpoints, settings] = given === undefined ? withEnvironment(own) : [given, own];
   const deps = createCheckedDeps(endpoints, settings);
   const caller = new DeferredCaller(deps);
   deps.openStreams.hold();

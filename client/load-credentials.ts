@@ -13,7 +13,8 @@ type AuthOption = (Credentials | FileCredentials) & { readonly passwordFile?: st
 export function loadCredentials(auth: AuthOption, logger: Logger): LoadedCredentials {
   const { user, password, passwordFile, fallback } = auth;
   if (passwordFile !== undefined && password === undefined) return loadFile(user, passwordFile);
-  if (passwordFile !== undefined) logger.warn('auth.passwordFile is ignored, because auth.password is set');
+  if (passwordFile !== undefined)
+    throw invalidArgument('auth.password and auth.passwordFile exclude each other: remove one');
   // The application's own object stays in use, because its `password` may be a getter.
   if (fallback?.passwordFile === undefined || password === undefined) return auth as Credentials;
   try {

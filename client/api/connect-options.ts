@@ -1,8 +1,9 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
-import { type Login, NO_VERIFICATION } from '#common/connection-settings.js';
+import type { Login } from '#common/connection-settings.js';
 import type { Credentials, FileCredentials } from '../calls/credentials.js';
-import { checkObject, wrongType } from '../core/argument-types.js';
-import type { NamesOf } from '../core/option-names.js';
+import { isRecord, wrongType } from '../core/argument-types.js';
+import { checkOptions, type NamesOf } from '../core/option-names.js';
+import type { PlainOptions } from '../core/plain-options.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -12,10 +13,13 @@ import type { Transport } from '../transport/transport.js';
 import type { Bytes } from '../wire/bytes.js';
 
 /** Options of `connect`. An unknown option throws INVALID_ARGUMENT. */
-export interface ConnectOptions {
+export interface ConnectOptions extends PlainOptions {
   /** Prefix that the client adds to all keys and lock names, and strips from results. `admin` ignores it. Default: none. */
   readonly namespace?: Bytes;
-  /** TLS settings. `true` verifies the members against the CAs that Node.js trusts. Default: TLS for `https` endpoints. */
+  /**
+   * TLS settings. `true` verifies the members against the CAs that Node.js trusts. A value that contradicts the scheme of
+   * the endpoints throws INVALID_ARGUMENT. Default: TLS for `https` endpoints.
+   */
   readonly tls?: TlsOptions | boolean;
   /** User name and password. The client logs in again when its token expires. See also {@link WithPasswordFile}. Default: no login. */
   readonly auth?: Credentials;
@@ -61,7 +65,7 @@ export type WithPasswordFile<Options> = Omit<Options, 'auth'> & {
   readonly auth?: Credentials | FileCredentials;
 };
 
-/** Options of `createAdmin`. They mean the same as for `connect`, but an unknown option throws INVALID_ARGUMENT. */
+/** Options of `createAdmin`. They mean the same as for `connect`. */
 export type AdminOptions = Pick<
   ConnectOptions,
   'tls' | 'auth' | 'proxy' | 'timeout' | 'logger' | 'clock' | 'transport'
@@ -105,9 +109,16 @@ export function checkTypes({ logger, name, random, strictOptions = true }: WithP
     throw invalidArgument('strictOptions cannot be turned off: remove it, and correct the calls that fail');
 }
 
-export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undefined {
-  if (typeof tls !== 'object') return tls === true ? {} : undefined;
-  checkObject('tls must be true, false or an object', tls);
+/** Returns the TLS settings, or undefined for plaintext. `isSecure` is undefined for endpoints without a scheme. */
+export function tlsOf(given: TlsOptions | boolean | undefined, isSecure: boolean | undefined): TlsOptions | undefined {
+  const tls = given === undefined ? (isSecure ?? false) : given;
+  if (typeof tls !== 'boolean' && !isRecord(tls)) throw wrongType('tls must be true, false or an object', tls);
+  if (isSecure === true && tls === false)
+    throw invalidArgument('the endpoints use https, but tls is false: remove tls, or use http endpoints');
+  if (isSecure === false && tls !== false)
+    throw invalidArgument('the endpoints use http, but tls is set: use https endpoints, or remove tls');
+  if (typeof tls === 'boolean') return tls ? {} : undefined;
+  checkOptions('tls', tls, TLS_OPTIONS);
   for (const name of ['ca', 'cert', 'key'] as const) {
     const pem = tls[name];
     if (pem !== undefined && tls[`${name}File`] !== undefined)
@@ -116,6 +127,10 @@ export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undef
     if (pem === undefined || pemBytes(name, pem).includes('-----BEGIN')) continue;
     throw invalidArgument(`tls.${name} must hold PEM text: the name of a file is tls.${name}File`);
   }
+  if (((tls.certFile ?? tls.cert) === undefined) !== ((tls.keyFile ?? tls.key) === undefined))
+    throw invalidArgument(
+      'tls needs both the client certificate and its key: set cert and key, or certFile and keyFile',
+    );
   return tls;
 }
 
@@ -144,7 +159,7 @@ export function usesWorker({ leaseRenewer = 'loop', transport }: WithPasswordFil
   );
 }
 
-export const TLS_OPTIONS: NamesOf<TlsOptions> = {
+const TLS_OPTIONS: NamesOf<TlsOptions> = {
   ca: true,
   cert: true,
   key: true,
@@ -154,25 +169,3 @@ export const TLS_OPTIONS: NamesOf<TlsOptions> = {
   serverName: true,
   insecureSkipVerify: true,
 };
-
-/**
- * Returns a warning or undefined per check of `tls`. Likely mistakes only cause warnings, so that existing programs
- * keep running. `isSecure` is true for https endpoints, false for http, and undefined without a scheme.
- */
-export function tlsWarnings(
-  tls: TlsOptions | boolean | undefined,
-  isSecure: boolean | undefined,
-): readonly (string | undefined)[] {
-  if (tls === undefined) return [];
-  if (tls === false) {
-    return [isSecure === true ? 'the endpoints use https, but tls is false: all traffic is unencrypted' : undefined];
-  }
-  const { cert, certFile, key, keyFile, insecureSkipVerify }: TlsOptions = tls === true ? {} : tls;
-  return [
-    insecureSkipVerify === true ? NO_VERIFICATION : undefined,
-    isSecure === false ? 'the endpoints use http, but tls is set: the client connects with TLS only' : undefined,
-    ((certFile ?? cert) === undefined) === ((keyFile ?? key) === undefined)
-      ? undefined
-      : 'tls needs both the client certificate and its key: with only one, no certificate is presented',
-  ];
-}

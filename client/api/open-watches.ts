@@ -1,4 +1,5 @@
 /** Tracks the watches of a client, so that `client.close` can end them. */
+import type { WatchStart } from '../calls/watch-starts.js';
 import { checkCapacity, WATCHES_MAX } from '../core/capacity.js';
 import type { KeyRange } from '../wire/key-range.js';
 import { Watch, type WatchOptions, type WatchDeps } from './watch.js';
@@ -6,7 +7,7 @@ import { Watch, type WatchOptions, type WatchDeps } from './watch.js';
 /** A watch serves a `loop` of the application, its `wait` at a latch or barrier, or a `recipe` such as a mirror. */
 export type WatchReader = 'loop' | 'wait' | 'recipe';
 
-type OpenWatchesDeps = Omit<WatchDeps, 'onBegin' | 'onOver'>;
+type OpenWatchesDeps = Omit<WatchDeps, 'onBegin' | 'onOver' | 'start'> & { readonly markStart: () => WatchStart };
 
 export class OpenWatches {
   readonly #deps: OpenWatchesDeps;
@@ -23,8 +24,10 @@ export class OpenWatches {
 
   /** Returns a watch, which counts as open from the start of its iteration. */
   create(range: KeyRange, options: WatchOptions, reader: WatchReader): Watch {
+    const startsNow = reader === 'loop' && options.initial !== true;
     return new Watch(range, options, {
       ...this.#deps,
+      start: startsNow ? this.#deps.markStart() : undefined,
       endLoop: reader === 'loop' ? this.#deps.endLoop : undefined,
       onBegin: (watch) => {
         checkCapacity('watches per client', this.size, WATCHES_MAX);

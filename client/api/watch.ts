@@ -1,8 +1,11 @@
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
+import type { PlainOptions } from '../core/plain-options.js';
 import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
 import type { WatchFeed } from '../calls/stream/watch-feed.js';
+import { orAborted } from '../calls/waiting.js';
+import type { WatchStart } from '../calls/watch-starts.js';
 import { onAbort } from '../lib/on-abort.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
@@ -14,7 +17,7 @@ import { traceWatch, type WatchTrace } from './tracing.js';
 import type { ListOptions } from './kv.js';
 
 /** Options of `client.watch`. */
-export interface WatchOptions {
+export interface WatchOptions extends PlainOptions {
   /** The first revision to deliver events for. Default: only future events. Cannot be combined with `initial`. */
   readonly from?: Revision;
   /**
@@ -30,17 +33,12 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-/**
- * The option names of a watch. Unknown names are rejected, because ignoring a misspelled `from` would lose events.
- * `invalid` applies only to `Keyspace` watches.
- */
-export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }> = {
+export const WATCH_OPTIONS: NamesOf<WatchOptions> = {
   from: true,
   allowFuture: true,
   initial: true,
   prevKv: true,
   signal: true,
-  invalid: true,
 };
 
 /** An item of a {@link Watch}. */
@@ -66,6 +64,8 @@ export type OpenWatch = (range: KeyRange, options: WatchOptions) => Watch;
 export interface WatchDeps {
   /** Opens an event stream. `onBehind` receives the last fetched revision when a slow consumer pauses the stream. */
   readonly open: (spec: WatchSpec, onBehind: (revision: Revision) => void) => WatchSource;
+  /** Where the watch starts without `from` and `initial`. Default: at the revision at which a member creates it. */
+  readonly start?: WatchStart | undefined;
   /** Reads one page of the range. */
   readonly read: (range: KeyRange, options: ListOptions) => Promise<RangeResult>;
   /** Waits for the retry backoff after `failures` consecutive failures. Rejects if the signal aborts first. */
@@ -237,27 +237,33 @@ export class Watch implements AsyncIterable<WatchBatch> {
     from: number | undefined,
     followsSnapshot: boolean,
   ): AsyncGenerator<WatchBatch, Revision | undefined, undefined> {
-    const { prevKv = false, allowFuture = false } = this.#options;
-    const spec = {
-      range: this.#range,
-      from,
-      prevKv,
-      isKnown: followsSnapshot,
-      allowFuture,
-      ...(this.#onResumed && { reportsResumes: true }),
-    };
-    const source = this.#deps.open(spec, (revision) => this.#trace('behind', revision));
-    this.#source = source;
+    let start = from === undefined ? this.#deps.start : undefined;
+    let first = from ?? start?.revision;
+    let source = this.#open(first, followsSnapshot || start !== undefined);
     try {
       if (this.#ending.signal.aborted) return undefined;
       for (let notification = await source.next(); notification !== undefined; notification = await source.next()) {
         switch (notification.kind) {
-          case 'began':
-            if (!this.#isOpened) this.#trace('opened', notification.revision);
+          case 'began': {
+            first ??= notification.revision + 1;
+            const pendingWrites = start?.settled();
+            if (pendingWrites !== undefined) await orAborted(pendingWrites, this.#ending.signal);
+            if (this.#ending.signal.aborted) return undefined;
+            if (start?.revision !== undefined && start.revision < first) {
+              // A request of this client has overtaken the creation of the watcher.
+              first = start.revision;
+              source.end();
+              source = this.#open(first, true);
+              break;
+            }
+            const revision = from === undefined ? ((first - 1) as Revision) : notification.revision;
+            if (!this.#isOpened) this.#trace('opened', revision);
             this.#isOpened = true;
-            // Only a watch without a start revision (`from`) is up to date at once. Others have past events pending.
-            if (from === undefined) yield { kind: 'synced', revision: notification.revision };
+            // A watch with `from` has past events pending, so it is not up to date.
+            if (from === undefined) yield { kind: 'synced', revision };
+            if (start?.isLost === true) yield this.#resync(first as Revision);
             break;
+          }
           case 'resumed':
             this.#onResumed?.(notification.revision);
             break;
@@ -266,6 +272,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
             break;
           case 'compacted':
             if (followsSnapshot) return notification.revision;
+            [first, start] = [notification.revision, undefined];
             yield this.#resync(notification.revision);
             break;
         }
@@ -274,6 +281,21 @@ export class Watch implements AsyncIterable<WatchBatch> {
     } finally {
       source.end();
     }
+  }
+
+  /** `isKnown` means that the cluster has reached the revision before `from`. */
+  #open(from: number | undefined, isKnown: boolean): WatchSource {
+    const { prevKv = false, allowFuture = false } = this.#options;
+    const spec = {
+      range: this.#range,
+      from,
+      prevKv,
+      isKnown,
+      allowFuture,
+      ...(this.#onResumed && { reportsResumes: true }),
+    };
+    this.#source = this.#deps.open(spec, (revision) => this.#trace('behind', revision));
+    return this.#source;
   }
 
   #resync(revision: Revision): WatchBatch {

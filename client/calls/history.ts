@@ -45,6 +45,8 @@ export interface HistoryOptions {
 export class History {
   /** The cluster that serves this client, once a response has named it. */
   clusterId: bigint | undefined;
+  /** How many times this client has found the history replaced. */
+  replacements = 0;
   #replacedAt = 0;
   readonly #options: HistoryOptions;
   /** Fetches the cluster's current revision with a linearizable read. */
@@ -115,6 +117,7 @@ export class History {
         this.#endVerification();
         this.#hasNewClusterId = false;
         this.#replacedAt = revision;
+        this.replacements += 1;
         this.#options.stats.seenRevision = revision;
         return this.#options.onReplaced({ kind: 'historyReplaced', revision, seenRevision });
       }

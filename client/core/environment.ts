@@ -21,7 +21,7 @@ interface FileLogin {
   readonly passwordFile: string;
 }
 
-export interface EnvironmentSettings {
+interface EnvironmentSettings {
   readonly endpoints: string;
   readonly tls?: TlsChoice;
   readonly auth?: Login | FileLogin | (Omit<Login, 'fallback'> & { readonly fallback: FileLogin });
@@ -30,6 +30,7 @@ export interface EnvironmentSettings {
 /** Reads the QUORATE_* variables if they have endpoints, or else etcdctl's. */
 export function environmentSettings(environment: Environment): EnvironmentSettings {
   const prefix = readVariables(environment, 'QUORATE').endpoints === undefined ? 'ETCDCTL' : 'QUORATE';
+  if (prefix === 'ETCDCTL') checkNoStrayVariables(environment);
   const settings = readVariables(environment, prefix);
   if (Object.keys(settings).length === 0)
     throw invalidArgument("no endpoint given: pass 'host:port' to connect, or set QUORATE_ENDPOINTS");
@@ -54,10 +55,10 @@ function loginOf(settings: ConnectionSettings, prefix: Prefix): EnvironmentSetti
   return login?.fallback === undefined ? { user, passwordFile } : { ...login, fallback: { user, passwordFile } };
 }
 
-/** Returns a warning that names the QUORATE_* variables that `environmentSettings` ignores, if there are any. */
-export function ignoredVariablesWarning(environment: Environment): string | undefined {
+/** Rejects QUORATE_* variables without endpoints. Ignoring them would drop their TLS settings or login. */
+function checkNoStrayVariables(environment: Environment): void {
   const settings = Object.keys(readVariables(environment, 'QUORATE')) as (keyof ConnectionSettings)[];
-  if (settings.length === 0 || settings.includes('endpoints')) return undefined;
+  if (settings.length === 0) return;
   const names = settings.map((setting) => `QUORATE_${VARIABLES[setting]}`).join(', ');
-  return `ignoring ${names}: without QUORATE_ENDPOINTS, the client reads only the ETCDCTL_ variables`;
+  throw invalidArgument(`QUORATE_ENDPOINTS is not set: set it, or unset ${names} to use the ETCDCTL_ variables`);
 }

@@ -3,10 +3,11 @@ import { type Logger, warnOnce } from '../lib/logger.js';
 import { hasMethod, isRecord, wrongType } from './argument-types.js';
 import { invalid } from './numbers.js';
 import { OPTION_TYPES, type OptionName } from './option-types.js';
+import type { PlainOptions } from './plain-options.js';
 import { invalidArgument, type QuorateError } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
-export type NamesOf<Options> = { readonly [Name in keyof Options]-?: true };
+export type NamesOf<Options> = { readonly [Name in Exclude<keyof Options, keyof PlainOptions>]: true };
 
 /** The options of a method. Each name needs an entry in `OPTION_TYPES`. */
 export type KnownOptions<Name extends OptionName = never> = Readonly<Record<Name, true>>;

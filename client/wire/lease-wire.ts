@@ -71,6 +71,8 @@ export function leaseRevoke(
     isWrite: true,
     body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced, lost, blocked, canceled }).finish()),
     decode: readPut,
+    // The response does not show whether the lease had keys.
+    hasWritten: () => true,
   };
 }
 

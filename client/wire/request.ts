@@ -60,6 +60,8 @@ export interface Request<Result> {
   readonly body: Buffer;
   /** Decodes the response, which spans the rest of the reader. Throws MalformedMessage. */
   readonly decode: (reader: ResponseReader) => Result;
+  /** Set for a request that can write or delete keys. Returns whether the revision of the response may be its own. */
+  hasWritten?(result: Result): boolean;
   /** Marks a long poll that no caller is waiting for, such as one for the loss of a lock. Other requests go first. */
   readonly isLowPriority?: boolean;
   /** Marks a cleanup whose failure is harmless. It causes no dial, and a closing session does not wait for its retries. */

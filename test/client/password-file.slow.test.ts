@@ -137,15 +137,10 @@ describe('auth.passwordFile', () => {
     await expect(connect('a:1', options)).rejects.toMatchObject(error);
   });
 
-  it('is ignored with a warning beside auth.password', () => {
-    const warnings: string[] = [];
+  it('is refused beside auth.password', () => {
     const auth = { user: 'u', password: 'p', passwordFile: 'missing' };
-    const admin = createAdmin('a:1', {
-      transport,
-      auth,
-      logger: { ...silentLogger, warn: (text) => warnings.push(text) },
-    });
-    onTestFinished(() => admin.close());
-    expect(warnings).toEqual(['auth.passwordFile is ignored, because auth.password is set']);
+    expect(() => createAdmin('a:1', { transport, auth })).toThrow(
+      'auth.password and auth.passwordFile exclude each other',
+    );
   });
 });
