@@ -79,6 +79,7 @@ export { type ProgressOptions, reportProgress } from './api/progress.js';
 export { whenHeld } from './api/when-held.js';
 export type { Credentials, FileCredentials } from './calls/credentials.js';
 export { callError } from './calls/call-faults.js';
+export type { PlainOptions } from './core/plain-options.js';
 export type { CallOptions, ClientState } from './calls/caller.js';
 export type { HistoryChange } from './calls/history.js';
 export type { CronJob, CronRun } from './recipes/cron/run.js';

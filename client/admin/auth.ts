@@ -1,7 +1,8 @@
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { checkRange } from '../api/requests.js';
 import { invalid } from '../core/numbers.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import { boundsOf, type KeyRange } from '../wire/key-range.js';
+import { boundsOf, isSingleKey, type KeyRange } from '../wire/key-range.js';
 import type { AdminCallOptions, AdminRpc } from './rpc.js';
 import { bufferFrom } from '../wire/bytes.js';
 
@@ -75,7 +76,10 @@ export class Users {
     await this.#rpc.write(AuthDefinition, 'userDelete', strings({ name }), options);
   }
 
-  /** Sets a new password. Running clients can log in again only if their `auth.passwordFile` has the new password. */
+  /**
+   * Sets a new password. Running clients can log in again only if their `auth.passwordFile` has the new password.
+   * Throws INVALID_ARGUMENT for a user who was added without a password.
+   */
   async changePassword(name: string, password: string, options?: AdminCallOptions): Promise<void> {
     const { response } = await this.#rpc.write(
       AuthDefinition,
@@ -84,7 +88,9 @@ export class Users {
       options,
     );
     if (response.noPassword === true)
-      this.#rpc.logger.warn(`the user ${JSON.stringify(name)} was added without a password, and still has none`);
+      throw invalidArgument(
+        `the user ${JSON.stringify(name)} was added without a password, and still has none: delete the user, and add it with a password`,
+      );
   }
 
   /** Grants a role to a user. Throws ROLE_NOT_FOUND. */
@@ -162,10 +168,8 @@ function strings<Fields extends Record<string, string>>(fields: Fields): Fields 
 }
 
 function checkedBounds(range: KeyRange): { key: Buffer; rangeEnd: Buffer } {
-  try {
-    const { key, rangeEnd } = boundsOf(undefined, range);
-    return { key: bufferFrom(key), rangeEnd: bufferFrom(rangeEnd) };
-  } catch {
-    throw invalid('range must be a key, { prefix } or { start, end }', range);
-  }
+  // An empty key is left to the member, which reports it as etcd does.
+  if (!isSingleKey(range)) checkRange(range);
+  const { key, rangeEnd } = boundsOf(undefined, range);
+  return { key: bufferFrom(key), rangeEnd: bufferFrom(rangeEnd) };
 }

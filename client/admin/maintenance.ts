@@ -3,7 +3,7 @@ import type { CallOptions } from '../calls/caller.js';
 import { checkInteger, invalid } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import type { Stream } from '../transport/transport.js';
-import type { AdminCallOptions, AdminRpc } from './rpc.js';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
 import { maintenanceService } from './services.js';
 import { parseId, plain, type ResponseHeader } from './values.js';
 
@@ -89,6 +89,8 @@ export class Maintenance {
    * await pipeline(admin.maintenance.backup(), createWriteStream('backup.db', { mode: 0o600 }));
    */
   backup(options: AdminCallOptions = {}): Backup {
+    options ??= {};
+    checkOptions('admin.maintenance.backup', options, ADMIN_CALL_OPTIONS);
     const rpc = this.#rpc;
     const backup = {
       revision: 0,

@@ -40,6 +40,7 @@ export class Members {
     options: AdminCallOptions & { readonly consistency?: 'linearizable' | 'serializable' } = {},
   ): Promise<readonly Member[]> {
     options ??= {};
+    checkOptions('admin.members.list', options, { ...ADMIN_CALL_OPTIONS, consistency: true });
     const { consistency = 'serializable', ...call } = options;
     const linearizable = consistency === 'linearizable';
     if (!linearizable && consistency !== 'serializable') {

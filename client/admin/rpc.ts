@@ -1,5 +1,4 @@
 /** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
-import type { LoggerDeps, Logger } from '../lib/logger.js';
 import { parseGivenAddress } from '#common/endpoints.js';
 import { callError, failoverCodes } from '../calls/call-faults.js';
 import type { CallerOptions, CallOptions } from '../calls/caller.js';
@@ -48,9 +47,7 @@ export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
   options?: AdminCallOptions,
 ) => Promise<{ readonly response: ResponseOf<Service['methods'][Name]>; readonly endpoint: string }>;
 
-export interface AdminRpcDeps
-  extends LoggerDeps,
-    Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
+export interface AdminRpcDeps extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
   readonly connections: ConnectionManager;
   readonly usesTls?: boolean;
   /** Undefined for a client without credentials. */
@@ -87,11 +84,6 @@ export class AdminRpc {
   constructor(deps: AdminRpcDeps) {
     this.#deps = deps;
     this.#needsLogin = deps.authenticator !== undefined && !('token' in deps.authenticator.metadata());
-  }
-
-  /** @internal */
-  get logger(): Logger {
-    return this.#deps.logger;
   }
 
   /** Makes a call that changes nothing. Without `endpoint`, it retries transient failures until the timeout. */

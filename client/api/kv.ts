@@ -2,8 +2,8 @@ import { checkObject, wrongType } from '../core/argument-types.js';
 import type { Revision } from '../core/ids.js';
 import { describeTimeout, describeTimeouts, runCallback } from '../calls/timeout-errors.js';
 import { checkInteger } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type KnownOptions, type NamesOf } from '../core/option-names.js';
-import type { OptionName } from '../core/option-types.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
+import type { PlainOptions } from '../core/plain-options.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
@@ -66,7 +66,7 @@ export interface ScanOptions extends ReadOptions {
 }
 
 /** Selects the lease of a written key: attach it to `lease`, give it a `ttl`, or keep its current lease. */
-export type LeaseOptions = Pick<PutOptions, 'lease' | 'ttl' | 'keepLease'>;
+export type LeaseOptions = Pick<PutOptions, 'lease' | 'ttl' | 'keepLease'> & PlainOptions;
 
 /** The precondition of {@link Kv.compareAndSwap}: the key is absent, has this `modRevision`, or has this value. */
 export type Expected = 'absent' | { readonly modRevision: Revision } | { readonly value: Bytes };
@@ -103,7 +103,6 @@ const SWAP_OPTIONS: NamesOf<LeaseOptions & CallOptions> = { lease: true, ttl: tr
 const PUT_OPTIONS: NamesOf<PutOptions & CallOptions> = { prevKv: true, ...SWAP_OPTIONS };
 const KV_ADD_OPTIONS: NamesOf<AddOptions & CallOptions> = { ...ADD_OPTIONS, ...CALL_OPTIONS };
 const COMPACT_OPTIONS = { physical: true, ...CALL_OPTIONS } as const;
-const NONE = {};
 const PAGE_SIZE = 1_000;
 /** `scan` streams a range with more keys than this. For each page, a member counts all remaining keys of the range. */
 const PAGED_KEYS_MAX = 10_000;
@@ -143,9 +142,9 @@ export class Kv {
   }
 
   /** Returns the entry of a key, or null if the key does not exist. */
-  get(key: Bytes, options: ReadOptions = NONE): Promise<KeyValue | null> {
+  get(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | null> {
     return this.#call(() => {
-      this.#checkOptions('get', options, READ_OPTIONS);
+      checkOptions('client.kv.get', options, READ_OPTIONS);
       return this.#requests.get(key, consistencyOf(options));
     }, options);
   }
@@ -154,16 +153,16 @@ export class Kv {
    * Returns the entries of a range, all read at one revision. Rejects with RESPONSE_TOO_LARGE if they exceed the
    * member's response limit: use `limit` or {@link Kv.scan}.
    */
-  list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
+  list(range: KeyRange, options: ListOptions = {}): Promise<RangeResult> {
     return this.#call(() => {
-      this.#checkOptions('list', options, LIST_OPTIONS);
+      checkOptions('client.kv.list', options, LIST_OPTIONS);
       return this.#requests.range(range, consistencyOf(options), options);
     }, options);
   }
 
   /** Returns the number of keys in a range. */
-  async count(range: KeyRange, options: ReadOptions = NONE): Promise<number> {
-    this.#checkOptions('count', options, READ_OPTIONS);
+  async count(range: KeyRange, options: ReadOptions = {}): Promise<number> {
+    checkOptions('client.kv.count', options, READ_OPTIONS);
     const request = this.#requests.range(range, consistencyOf(options), { countOnly: true });
     return (await this.#caller.call(request, options)).count;
   }
@@ -177,8 +176,8 @@ export class Kv {
    * for await (const kv of client.kv.scan({ prefix: 'jobs/' })) console.log(kv.key, kv.text());
    * ```
    */
-  async *scan(range: KeyRange, options: ScanOptions = NONE): AsyncGenerator<KeyValue, void, undefined> {
-    this.#checkOptions('scan', options, SCAN_OPTIONS);
+  async *scan(range: KeyRange, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, undefined> {
+    checkOptions('client.kv.scan', options, SCAN_OPTIONS);
     const { pageSize = PAGE_SIZE, keysOnly = false } = options;
     const consistency = consistencyOf(options);
     checkInteger('pageSize', pageSize, 0);
@@ -223,9 +222,9 @@ export class Kv {
    * await client.kv.put('sessions/17', 'active', { ttl: 60_000 });
    * ```
    */
-  put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
+  put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
     try {
-      this.#checkOptions('put', options, PUT_OPTIONS);
+      checkOptions('client.kv.put', options, PUT_OPTIONS);
       const ttl = ttlOf(options);
       if (ttl === undefined) return this.#caller.call(this.#requests.put(key, value, putFields(options)), options);
       const { prevKv } = options;
@@ -248,8 +247,8 @@ export class Kv {
    * const { ok, value } = await client.kv.add('stock', -1, { min: 0 });
    * ```
    */
-  async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
-    this.#checkOptions('add', options, KV_ADD_OPTIONS);
+  async add(key: Bytes, delta: number, options: AddOptions & CallOptions = {}): Promise<AddResult> {
+    checkOptions('client.kv.add', options, KV_ADD_OPTIONS);
     const { signal, timeout = this.#deps.timeoutMs } = options;
     const left = timeLeft(this.#deps.clock, { signal, timeout });
     try {
@@ -277,7 +276,7 @@ export class Kv {
    * ```
    */
   async append(prefix: Bytes, value: Bytes, options: AppendOptions & CallOptions = {}): Promise<AppendResult> {
-    this.#checkOptions('append', options, { ...APPEND_OPTIONS, ...CALL_OPTIONS });
+    checkOptions('client.kv.append', options, { ...APPEND_OPTIONS, ...CALL_OPTIONS });
     const { lease, ttl } = options;
     return this.#runAlone(append(prefix, value, { ttl, ...(lease !== undefined && { lease }) }), options);
   }
@@ -287,9 +286,9 @@ export class Kv {
   }
 
   /** Atomically deletes a key or a range of keys. With `prevKv`, the result includes the deleted entries. */
-  delete(range: KeyRange, options: { readonly prevKv?: boolean } & CallOptions = NONE): Promise<DeleteResult> {
+  delete(range: KeyRange, options: { readonly prevKv?: boolean } & CallOptions = {}): Promise<DeleteResult> {
     return this.#call(() => {
-      this.#checkOptions('delete', options, DELETE_OPTIONS);
+      checkOptions('client.kv.delete', options, DELETE_OPTIONS);
       return this.#requests.delete(range, options.prevKv ?? false);
     }, options);
   }
@@ -374,14 +373,9 @@ export class Kv {
   /** Discards the history before `revision`. With `physical`, also waits until it is removed from storage. */
   compact(revision: Revision, options: { readonly physical?: boolean } & CallOptions = {}): Promise<CompactResult> {
     return this.#call(() => {
-      this.#checkOptions('compact', options, COMPACT_OPTIONS);
+      checkOptions('client.kv.compact', options, COMPACT_OPTIONS);
       return this.#requests.compact(revision, options.physical ?? false);
     }, options);
-  }
-
-  #checkOptions<Name extends OptionName>(method: string, options: object, known: KnownOptions<Name>): void {
-    if (options === NONE) return;
-    checkOptions(`client.kv.${method}`, options, known);
   }
 
   /** Builds and sends a request. A validation error from `make` becomes a rejection instead of a synchronous throw. */

@@ -6,7 +6,7 @@ import { describeTimeouts, type FailureSource, withLastFailure } from '../calls/
 import { nextSerial, withOrigin } from '../core/error-origin.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkTtl } from '../core/durations.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, usableOptions } from '../core/option-names.js';
 import { elapsedAtMost, type LeaseState, type Moment, momentOf, takeoverMsOf } from '../core/lease-deadline.js';
 import { RenewalGaps } from '../core/renewal-gaps.js';
 import { leaseTermsOf } from '../core/lease-terms.js';
@@ -251,8 +251,8 @@ export class Lease implements AsyncDisposable {
    * unavailable for that delay. Also resolves if the lease has already ended.
    */
   async revoke(options: CallOptions = {}): Promise<void> {
-    checkOptions('lease.revoke', options, CALL_OPTIONS);
-    await this.#args.revoker.revoke(this.end('it was revoked'), options);
+    const usable = usableOptions(this.#args.deps.logger, 'lease.revoke', options, CALL_OPTIONS);
+    await this.#args.revoker.revoke(this.end('it was revoked'), usable);
   }
 
   /**
@@ -493,12 +493,12 @@ export class Leases {
 
   /** Revokes any lease by its ID, which deletes its keys. Also resolves if the lease does not exist. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    checkOptions('client.lease.revoke', options, CALL_OPTIONS);
+    const usable = usableOptions(this.#deps.logger, 'client.lease.revoke', options, CALL_OPTIONS);
     const held = this.#held.get(id);
-    if (held?.locks.mayDelay === true) return held.revoke(options);
+    if (held?.locks.mayDelay === true) return held.revoke(usable);
     const ended = this.#revoker.find(id);
-    if (ended !== undefined) return this.#revoker.revoke(ended, options);
-    await this.#revoker.revokeNow(id, options, { forced: true });
+    if (ended !== undefined) return this.#revoker.revoke(ended, usable);
+    await this.#revoker.revokeNow(id, usable, { forced: true });
   }
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */

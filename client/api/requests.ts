@@ -1,7 +1,8 @@
 /** Builds key-value requests: validates the arguments, encodes the message and selects the response decoder. */
-import { wrongType } from '../core/argument-types.js';
+import { isRecord, wrongType } from '../core/argument-types.js';
 import type { Revision } from '../core/ids.js';
 import { checkInteger, invalid } from '../core/numbers.js';
+import { checkOptions } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { ByteWriter } from '../wire/byte-writer.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -29,6 +30,7 @@ import {
 } from '../wire/kv-requests.js';
 import type { Consistency, Request } from '../wire/request.js';
 import {
+  type AddResult,
   type Condition,
   type Guard,
   readGuardedTxn,
@@ -41,6 +43,8 @@ import {
 
 /** The highest operand that members accept in a count comparison. */
 const COUNT_COMPARE_MAX = 100_000;
+const PREFIX_FIELDS = ['prefix'];
+const INTERVAL_FIELDS = ['start', 'end'];
 
 /** Each method throws INVALID_ARGUMENT or EMPTY_KEY for an invalid argument. */
 export class Requests {
@@ -80,13 +84,14 @@ export class Requests {
     checkBytes('value', value);
     const body = this.#written((writer) => writePutRequest(writer, this.namespace, key, value, fields));
     const decode = fields.prevKv === true ? readPutWithPrev : readPut;
-    return { kind: 'put', isWrite: true, body, decode };
+    return { kind: 'put', isWrite: true, body, decode, hasWritten: always };
   }
 
   delete(range: KeyRange, prevKv: boolean): Request<DeleteResult> {
     checkDeleted(range);
     const body = this.#written((writer) => writeDeleteRequest(writer, this.namespace, range, prevKv));
-    return { kind: 'deleteRange', isWrite: true, body, decode: (reader) => readDelete(reader, prevKv) };
+    const decode: Request<DeleteResult>['decode'] = (reader) => readDelete(reader, prevKv);
+    return { kind: 'deleteRange', isWrite: true, body, decode, hasWritten: hasDeleted };
   }
 
   compact(revision: Revision, isPhysical: boolean): Request<CompactResult> {
@@ -99,7 +104,9 @@ export class Requests {
     checkTxn(conditions, success, failure);
     const body = this.#written((writer) => writeTxnRequest(writer, this.namespace, conditions, success, failure));
     const isWrite = [...success, ...failure].some(({ kind }) => kind !== 'getOne' && kind !== 'getRange');
-    return { kind: 'txn', isWrite, body, decode: (reader) => readTxn(reader, success, failure) };
+    const decode: Request<DecodedTxn>['decode'] = (reader) => readTxn(reader, success, failure);
+    if (!isWrite) return { kind: 'txn', isWrite, body, decode };
+    return { kind: 'txn', isWrite, body, decode, hasWritten: (txn) => hasTxnWritten(txn, success, failure) };
   }
 
   /**
@@ -119,7 +126,9 @@ export class Requests {
       ),
     );
     const decode: Request<DecodedTxn | undefined>['decode'] = (reader) => readGuardedTxn(reader, success, failure);
-    return { kind: 'txn', isWrite: true, isFenced: true, body, decode };
+    const hasWritten = (txn: DecodedTxn | undefined): boolean =>
+      txn !== undefined && hasTxnWritten(txn, success, failure);
+    return { kind: 'txn', isWrite: true, isFenced: true, body, decode, hasWritten };
   }
 
   #written(write: (writer: ByteWriter) => void): Buffer {
@@ -134,10 +143,25 @@ export class Requests {
   }
 }
 
+const always = (): boolean => true;
+const hasDeleted = ({ deleted }: DeleteResult): boolean => deleted > 0;
+
+function hasTxnWritten(
+  { succeeded, results }: DecodedTxn,
+  success: readonly TxnOp[],
+  failure: readonly TxnOp[],
+): boolean {
+  return (succeeded ? success : failure).some(({ kind }, at) => {
+    if (kind === 'delete') return hasDeleted(results[at] as DeleteResult);
+    if (kind === 'add') return (results[at] as AddResult).ok;
+    return kind !== 'getOne' && kind !== 'getRange' && kind !== 'release';
+  });
+}
+
 function withConsistency(consistency: Consistency, options: RangeFields): RangeFields {
   if (consistency === 'linearizable' || consistency === 'session') return options;
   if (consistency === 'serializable') return { ...options, isSerializable: true };
-  if (Object(consistency) !== consistency)
+  if (!hasOneField(consistency, ['revision', 'maxStalenessMs']))
     throw invalid(
       "consistency must be 'linearizable', 'session', 'serializable', { revision } or { maxStalenessMs }",
       consistency,
@@ -148,6 +172,11 @@ function withConsistency(consistency: Consistency, options: RangeFields): RangeF
   }
   checkCount('maxStalenessMs', consistency.maxStalenessMs);
   return options;
+}
+
+function hasOneField(value: unknown, names: readonly string[]): boolean {
+  const [first = '', ...others] = Object.keys(Object(value) as object);
+  return names.includes(first) && others.length === 0;
 }
 
 function checkTxn(conditions: readonly Condition[], success: readonly TxnOp[], failure: readonly TxnOp[]): void {
@@ -193,11 +222,17 @@ function checkOp(op: TxnOp): void {
   }
 }
 
-function checkRange(range: KeyRange): void {
+export function checkRange(range: KeyRange): void {
   if (isSingleKey(range)) return checkKey(range);
   if (typeof range !== 'object' || range === null || !('prefix' in range || 'start' in range))
     throw invalidArgument('a range must be a key, { prefix } or { start, end }');
-  if ('prefix' in range) return checkBytes('prefix', range.prefix);
+  const fields = 'prefix' in range ? PREFIX_FIELDS : INTERVAL_FIELDS;
+  for (const name in range) {
+    if (fields.includes(name)) continue;
+    const rule = 'a range is either { prefix } or { start, end }, and options are a separate argument';
+    throw invalidArgument(`a range with ${fields[0]} cannot have the field ${JSON.stringify(name)}: ${rule}`);
+  }
+  if (fields === PREFIX_FIELDS) return checkBytes('prefix', range.prefix);
   checkBytes('start', range.start);
   if (range.end === undefined) return;
   checkBytes('end', range.end);
@@ -234,7 +269,8 @@ export function checkBytesOfAnyRealm(name: string, value: unknown): void {
 /** Rejects unknown sort options. The member would use another order, which with a `limit` returns different keys. */
 function checkSort(sort: RangeFields['sort']): void {
   if (sort === undefined) return;
-  if (sort === null) throw wrongType('sort must be { by, order }', sort);
+  if (!isRecord(sort)) throw wrongType('sort must be { by, order }', sort);
+  checkOptions('sort', sort, { by: true, order: true });
   checkOneOf('sort.by', sort.by, Object.keys(sortTargets));
   checkOneOf('sort.order', sort.order, ['ascending', 'descending']);
 }

@@ -5,6 +5,7 @@ import { checkInteger, invalid } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
 import { originOfLoss, withOrigin } from '../core/error-origin.js';
 import { assertNotLost } from '../core/outage-options.js';
+import type { PlainOptions } from '../core/plain-options.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { TTL_MS_MAX } from '../calls/expiring-writes.js';
@@ -60,7 +61,7 @@ function leaseIdOf(lease: LeaseLike | undefined): LeaseId | undefined {
 }
 
 /** Options of a write. */
-export interface PutOptions {
+export interface PutOptions extends PlainOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. Default: no lease. */
   readonly lease?: LeaseLike;
   /**
@@ -104,7 +105,7 @@ export function putFields({ lease, prevKv, keepLease }: PutOptions): PutFields {
 }
 
 /** Options of an addition. */
-export interface AddOptions {
+export interface AddOptions extends PlainOptions {
   /** The lowest sum that may be written. Default: no bound. */
   readonly min?: number | undefined;
   /** The highest sum that may be written. Default: no bound. */
@@ -138,7 +139,7 @@ export function addition(key: Bytes, delta: number, options: AddOptions, reportB
 }
 
 /** Options of an append. */
-export type AppendOptions = Pick<PutOptions, 'lease' | 'ttl'>;
+export type AppendOptions = Pick<PutOptions, 'lease' | 'ttl'> & PlainOptions;
 
 export const APPEND_OPTIONS: NamesOf<AppendOptions> = { lease: true, ttl: true };
 
@@ -150,7 +151,7 @@ export function append(prefix: Bytes, value: Bytes, options: AppendOptions = {})
 }
 
 /** Options of a range read in a transaction. */
-export interface GetOptions {
+export interface GetOptions extends PlainOptions {
   /** The maximum number of keys to return. Default: no limit. */
   readonly limit?: number;
   /** Returns the keys with empty values. Default: false. */
@@ -169,9 +170,11 @@ const GET_OPTIONS: NamesOf<GetOptions> = { limit: true, keysOnly: true, sort: tr
 export function get(key: Bytes): Op<KeyValue | null>;
 export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<RangeResult>;
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
-  if (isSingleKey(range)) checkOptions('get of one key', options, {});
-  else checkOptions('get', options, GET_OPTIONS);
-  if (isSingleKey(range)) return new Op<KeyValue | null>({ kind: 'getOne', key: range });
+  if (isSingleKey(range)) {
+    checkOptions('get of one key', options, {});
+    return new Op<KeyValue | null>({ kind: 'getOne', key: range });
+  }
+  checkOptions('get', options, GET_OPTIONS);
   return new Op<RangeResult>({ kind: 'getRange', range, options });
 }
 
@@ -300,6 +303,10 @@ interface Parts {
   readonly failure: Ops;
 }
 
+const NO_PARTS: Parts = { required: [], conditions: [], success: [], failure: [] };
+const EMPTY_BUILDER =
+  'the transaction is empty: if(), then(), else() and require() return a new builder, so chain them or use their result';
+
 /**
  * An atomic if/then/else transaction. The builder is immutable: each method returns a new transaction.
  *
@@ -318,7 +325,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   readonly #parts: Parts;
 
   /** @internal */
-  constructor(deps: TxnDeps, parts: Parts = { required: [], conditions: [], success: [], failure: [] }) {
+  constructor(deps: TxnDeps, parts: Parts = NO_PARTS) {
     this.#deps = deps;
     this.#parts = parts;
   }
@@ -339,23 +346,27 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
     return this.#with({ conditions: [...this.#parts.conditions, ...conditions] });
   }
 
-  /** Sets the operations that run if all conditions hold. */
+  /** Adds operations that run if all conditions hold. */
   // `await txn` without `commit()` calls this method with callbacks, which `checkOps` rejects with a clear error.
   // oxlint-disable-next-line unicorn/no-thenable -- the pair to `if` and `else`
-  then<const List extends Ops>(...ops: List): Txn<List, Else> {
+  then<const List extends Ops>(...ops: List): Txn<readonly [...Then, ...List], Else> {
     checkOps(ops);
-    return this.#with({ success: ops });
+    return this.#with({ success: [...this.#parts.success, ...ops] });
   }
 
-  /** Sets the operations that run if any condition is false. */
-  else<const List extends Ops>(...ops: List): Txn<Then, List> {
+  /** Adds operations that run if any condition is false. */
+  else<const List extends Ops>(...ops: List): Txn<Then, readonly [...Else, ...List]> {
     checkOps(ops);
-    return this.#with({ failure: ops });
+    return this.#with({ failure: [...this.#parts.failure, ...ops] });
   }
 
-  /** Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes. */
+  /**
+   * Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes, and with
+   * INVALID_ARGUMENT if this builder comes straight from `client.txn()`.
+   */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     checkOptions('txn.commit', options, CALL_OPTIONS);
+    if (this.#parts === NO_PARTS) throw invalidArgument(EMPTY_BUILDER);
     const { required, conditions, success, failure } = this.#parts;
     for (const grant of required) assertNotLost(grant);
     const guards = required.length === 0 ? undefined : required.flatMap(guardsOf);

@@ -1,5 +1,7 @@
+import type { PlainOptions } from '../core/plain-options.js';
+
 /** Options that every request accepts. */
-export interface CallOptions {
+export interface CallOptions extends PlainOptions {
   /** Cancels the call when it is aborted. The call then rejects with `CANCELED`. */
   readonly signal?: AbortSignal | undefined;
   /**

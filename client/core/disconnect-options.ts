@@ -1,9 +1,10 @@
 /** The option `releaseOnDisconnect`, which leases, locks and workers share. */
 import { checkInteger, invalid } from './numbers.js';
 import { checkOptions } from './option-names.js';
+import type { PlainOptions } from './plain-options.js';
 
 /** The option that ends a lease soon after its process has died. */
-export interface DisconnectOptions {
+export interface DisconnectOptions extends PlainOptions {
   /**
    * Ends the lease before its TTL if the client's connection closes, as when its process is killed, and the client does
    * not renew through any member within `grace` milliseconds (100 to 60,000; `true` means 500). A live client whose

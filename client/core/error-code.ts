@@ -91,7 +91,7 @@ const table = {
   COMPACTED: permanent('The revision has been compacted. Read the current state and continue from there.'),
   FUTURE_REVISION: permanent('The store has not reached this revision. Use an existing revision.'),
   UNKNOWN_COMMAND: permanent('The cluster does not support this kind of write. Upgrade all members.'),
-  NO_SPACE: permanent('A member is out of space. Delete keys. Consumers, leases and locks have a reserve.'),
+  NO_SPACE: permanent('A member is out of space. Delete keys. On etcd, also compact, defragment and disarm.'),
   CORRUPT: permanent('The cluster has detected corrupt data. List the alarms and replace the affected member.'),
   TOO_MANY_ALARMS: permanent('The cluster is at its limit of alarms. Clear some first.'),
   PERMISSION_DENIED: permanent('The user lacks permission for this call. Grant it to one of their roles.'),

@@ -6,9 +6,18 @@ import type { ByteWriter } from './byte-writer.js';
 
 /**
  * Selects a single key, all keys with a `prefix`, or the keys from `start` (inclusive) to `end` (exclusive). Without
- * `end`, the range has no upper bound.
+ * `end`, the range has no upper bound. A range with any other field is refused with INVALID_ARGUMENT.
  */
-export type KeyRange = Bytes | { readonly prefix: Bytes } | { readonly start: Bytes; readonly end?: Bytes };
+export type KeyRange =
+  | Bytes
+  | ({ readonly prefix: Bytes; readonly start?: never; readonly end?: never } & NoForeignBounds)
+  | ({ readonly start: Bytes; readonly end?: Bytes; readonly prefix?: never } & NoForeignBounds);
+
+/**
+ * The bounds of other etcd clients. Listing them makes TypeScript reject them in variables, and not only in literals.
+ * @inline
+ */
+type NoForeignBounds = { readonly rangeEnd?: never; readonly range_end?: never; readonly limit?: never };
 
 const EMPTY = Buffer.alloc(0);
 
@@ -33,7 +42,7 @@ export function boundsOf(
 ): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   const within = (bytes: Bytes): Buffer => Buffer.concat([namespace ?? EMPTY, bufferFrom(bytes)]);
   if (isSingleKey(range)) return { key: within(range), rangeEnd: EMPTY };
-  if ('prefix' in range) return prefixRange(within(range.prefix));
+  if (range.prefix !== undefined) return prefixRange(within(range.prefix));
   const key = within(range.start);
   const rangeEnd = range.end === undefined ? endOfPrefix(namespace ?? EMPTY) : within(range.end);
   return { key: key.length === 0 ? BOUNDLESS : key, rangeEnd };
@@ -48,7 +57,7 @@ export function isEmptyRange(namespace: Namespace, range: KeyRange): boolean {
 /** Returns the part of the range after the key `last`, for fetching the next page. */
 export function rangeAfter(range: Exclude<KeyRange, Bytes>, last: Uint8Array): KeyRange {
   const start = keyAfter(last);
-  if ('start' in range) return range.end === undefined ? { start } : { start, end: range.end };
+  if (range.prefix === undefined) return range.end === undefined ? { start } : { start, end: range.end };
   const end = endOfPrefix(bufferFrom(range.prefix));
   return end === BOUNDLESS ? { start } : { start, end };
 }

@@ -11,51 +11,34 @@ async function start(options: { readonly timeout?: number } = {}) {
   const cluster = await startCluster();
   const [warnings, errors]: [string[], unknown[]] = [[], []];
   const warn = (message: string, error: unknown): void => void [warnings.push(message), errors.push(error)];
-  const client = await cluster.connect('a', { ...options, strictOptions: true, logger: { ...silentLogger, warn } });
+  const client = await cluster.connect('a', { ...options, logger: { ...silentLogger, warn } });
   return { cluster, client, warnings, errors };
 }
 
-describe('a duration that looks like seconds', () => {
-  const CALLS: [string, (client: Client, ms: number) => unknown][] = [
+describe('a small duration', () => {
+  it.each<[string, (client: Client, ms: number) => Promise<unknown>]>([
+    ['ttl', (client, ttl) => client.lease.grant({ ttl })],
     ['ttl', (client, ttl) => client.locks.request('l', { ttl }, () => undefined)],
-    ['ttl', (client, ttl) => client.kv.put('k', 'v', { ttl })],
-    [
-      'ttl',
-      (client, ttl) =>
-        client
-          .txn()
-          .then(put('k', 'v', { ttl }))
-          .commit(),
-    ],
+    ['ttl', (client, ttl) => client.mutex('l').acquire({ ttl })],
+    ['ttl', (client, ttl) => client.queue('q', { value: ANY }).process(never, { ttl })],
+    ['ttl', (client, ttl) => client.once('o', () => 1, { ttl })],
     ['lockTtl', (client, lockTtl) => client.once('o', () => 1, { lockTtl })],
-    ['lockDelay', (client, lockDelay) => client.locks.request('l', { lockDelay }, () => undefined)],
-    ['stopTimeout', (client, stopTimeout) => client.mutex('l').run(() => undefined, { stopTimeout })],
-    ['stopTimeout', (client, stopTimeout) => client.election('e').lead(() => undefined, { stopTimeout })],
-    ['jobTimeout', (client, jobTimeout) => void client.queue('q', { value: ANY }).process(never, { jobTimeout })],
-    ['rebalanceDelay', (client, rebalanceDelay) => client.partitions('p', { count: 1, rebalanceDelay })],
-    ['rebalanceDelay', (client, rebalanceDelay) => workSet(client, 'w', { prefix: 'k/', value: ANY, rebalanceDelay })],
-  ];
-
-  it.each(CALLS)('causes a warning and no error: %s (%#)', async (name, call) => {
-    const { client, warnings } = await start();
-    await call(client, 30_000);
-    expect(warnings).toEqual([]);
-    await call(client, 30);
-    await call(client, 30);
-    expect(warnings[0]).toMatch(new RegExp(`^the ${name} of .* is 30 ms.*for 30 s, pass 30000$`));
-    expect(warnings.filter((warning) => warning.startsWith(`the ${name} `))).toHaveLength(1);
+  ])('is refused as the TTL of a lease: %s (%#)', async (name, call) => {
+    const { client } = await start();
+    await expect(call(client, 30)).rejects.toThrow(new RegExp(`^INVALID_ARGUMENT.*${name} .*for 30 s, pass 30000$`));
   });
 
-  it('is not reported for the keys of a rate limiter with a short window', async () => {
-    const { client, warnings } = await start();
-    await client.rateLimiter('r', { limit: 1, window: 100 }).take();
-    expect(warnings).toEqual([]);
-  });
-
-  it("causes a warning as the client's timeout, but not as the remaining time of a call", async () => {
+  it.each<(client: Client) => unknown>([
+    (client) => client.kv.put('k', 'v', { ttl: 30 }),
+    (client) => client.kv.put('k', 'v', { timeout: 80 }),
+    (client) => client.locks.request('l', { lockDelay: 30 }, () => undefined),
+    (client) => client.mutex('l').run(() => undefined, { stopTimeout: 30 }),
+    (client) => client.partitions('p', { count: 1, rebalanceDelay: 30 }),
+    (client) => client.rateLimiter('r', { limit: 1, window: 100 }).take(),
+  ])('is accepted elsewhere, without a warning (%#)', async (call) => {
     const { client, warnings } = await start({ timeout: 90 });
-    await client.kv.put('k', 'v', { timeout: 80 });
-    expect(warnings).toEqual([expect.stringContaining('the timeout of connect is 90 ms')]);
+    await call(client);
+    expect(warnings).toEqual([]);
   });
 });
 
@@ -81,10 +64,9 @@ it.each<(client: Client, callback: never) => Promise<unknown>>([
   (client, callback) => client.mutex('l').acquire(callback),
   (client, callback) => client.rwLock('l').write(callback),
   (client, callback) => client.semaphore('l', { permits: 1 }).acquire(callback),
-])('a callback for a method that takes none causes a warning (%#)', async (acquire) => {
-  const { client, warnings } = await start();
-  await acquire(client, never as never);
-  expect(warnings).toEqual([expect.stringContaining('got a function instead of options')]);
+])('a callback for a method that takes none is refused (%#)', async (acquire) => {
+  const { client } = await start();
+  await expect(acquire(client, never as never)).rejects.toThrow('not a function');
 });
 
 describe('a name of a rwLock', () => {

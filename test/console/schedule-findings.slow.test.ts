@@ -71,9 +71,9 @@ describe.runIf(requirePeer('quorate'))('run-hung', () => {
   });
 
   it.each([0, Infinity, '60s'])('rejects an expectedDuration of %s', async (expectedDuration) => {
-    const app = await (await startCluster()).connect('app', { strictOptions: false });
+    const app = await (await startCluster()).connect('app');
     const options = { ...everyTenSeconds, expectedDuration: expectedDuration as number };
-    await expect(app.cron('sync', options, () => undefined)).rejects.toThrow('the expectedDuration of a schedule must');
+    await expect(app.cron('sync', options, () => undefined)).rejects.toThrow(/expectedDuration.* must/);
   });
 });
 

@@ -2,9 +2,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createAdmin } from '../../client/index.js';
-import { silentLogger } from '../../client/lib/logger.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
@@ -70,10 +69,10 @@ describe('quoratectl with authentication enabled', () => {
       output: '',
       errors: expect.stringContaining('--no-password'),
     });
-    const logger = { ...silentLogger, warn: vi.fn<() => void>() };
-    const admin = createAdmin(server.clientUrls, { auth: { user: 'root', passwordFile }, logger, timeout: 60_000 });
-    await admin.users.changePassword('node', 'new').finally(() => admin.close());
-    expect(logger.warn.mock.calls.join()).toContain('still has none');
+    const admin = createAdmin(server.clientUrls, { auth: { user: 'root', passwordFile }, timeout: 60_000 });
+    await expect(admin.users.changePassword('node', 'new').finally(() => admin.close())).rejects.toThrow(
+      'still has none',
+    );
     expect((await asRoot('user grant-role root root')).output).toBe('user root already has role root\n');
   });
 

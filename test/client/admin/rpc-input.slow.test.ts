@@ -12,7 +12,7 @@ it.each<[string, (rpc: Client['admin']['rpc']) => Promise<unknown>]>([
   ['start must be a function', (rpc) => rpc.stream(WatchDefinition, 'watch', {} as never, undefined as never).next()],
   ['DeleteRange has no field "range_end"', (rpc) => rpc.write(KVDefinition, 'deleteRange', { range_end: '' } as never)],
 ])('admin.rpc rejects bad input: %s', async (message, call) => {
-  const { admin } = await (await startCluster()).connect('a', { strictOptions: false });
+  const { admin } = await (await startCluster()).connect('a');
   const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };
   await expect(call(admin.rpc)).rejects.toMatchObject(expected);
 });

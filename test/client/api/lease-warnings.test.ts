@@ -7,7 +7,7 @@ import { startCluster } from '../fixture.js';
 import { connectSettings } from '../fixture-internals.js';
 import { allowWarnings } from '../../harness/warnings.js';
 
-allowWarnings(/Durations are in milliseconds/, /lease \w+ is lost/, /warning \d+/);
+allowWarnings(/lease \w+ is lost/, /warning \d+/);
 
 describe('the default logger', () => {
   const warnings: string[] = [];
@@ -21,11 +21,11 @@ describe('the default logger', () => {
     process.off('warning', onWarning);
   });
 
-  it('emits process warnings for a lost lease, and for a ttl that was probably meant in seconds', async () => {
+  it('emits a process warning for a lost lease', async () => {
     const cluster = await startCluster();
     const { endpoints, ...settings } = await connectSettings(cluster, 'client');
     const client = await connect(endpoints, settings);
-    const lease = await client.lease.grant({ ttl: 10 });
+    const lease = await client.lease.grant({ ttl: 2_000 });
     const other = await cluster.connect('other');
     await other.lease.revoke(lease.id);
     await cluster.advance(lease.ttlMs);
@@ -34,7 +34,6 @@ describe('the default logger', () => {
     // Node.js emits process warnings asynchronously.
     await new Promise((done) => setImmediate(done));
     expect(warnings).toEqual([
-      'QuorateWarning: the ttl of client.lease.grant is 10 ms. Durations are in milliseconds: for 10 s, pass 10000',
       `QuorateWarning: lease ${lease.id} is lost: it expired in an outage or behind a blocked event loop, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`,
     ]);
   });

@@ -36,6 +36,17 @@ const txn = (isExactlyOnce = true): Txn =>
   });
 
 describe('client.txn()', () => {
+  it('types the results of repeated then and else calls in order', () => {
+    const built = txn()
+      .then(put('a', '1'))
+      .else(get('a'))
+      .then(del('b'))
+      .else(get({ prefix: 'c' }));
+    type Result = Awaited<ReturnType<typeof built.commit>>;
+    expectTypeOf<Extract<Result, { ok: true }>['results']>().toEqualTypeOf<[PutResult, DeleteResult]>();
+    expectTypeOf<Extract<Result, { ok: false }>['results']>().toEqualTypeOf<[KeyValue | null, RangeResult]>();
+  });
+
   it('rejects a lock release operation with UNSUPPORTED on etcd', async () => {
     const release = new Op({ kind: 'release', name: Buffer.from('mutex/x'), attempt: 'a' });
     await expect(txn(false).then(release).commit()).rejects.toMatchObject({ code: 'UNSUPPORTED' });

@@ -29,9 +29,16 @@ export interface Result {
   readonly error?: unknown;
 }
 
+export function isLiteral(value: unknown): boolean {
+  return Boolean(value) && Object.getPrototypeOf(value) === Object.prototype;
+}
+
 function pathsIn(value: unknown): string[][] {
-  if (!Array.isArray(value) && (!value || Object.getPrototypeOf(value) !== Object.prototype)) return [];
-  return Object.entries(value).flatMap(([key, part]) => [[key], ...pathsIn(part).map((path) => [key, ...path])]);
+  if (!Array.isArray(value) && !isLiteral(value)) return [];
+  return Object.entries(value as object).flatMap(([key, part]) => [
+    [key],
+    ...pathsIn(part).map((path) => [key, ...path]),
+  ]);
 }
 
 function replaced(value: unknown, [key, ...path]: readonly string[], wrong: unknown): unknown {
@@ -54,7 +61,30 @@ export async function contextOf(cluster: TestCluster, logger = silentLogger): Pr
   return { cluster, client, lock, lease: await client.lease.grant({ ttl: 60_000 }), name: 'n' };
 }
 
-export async function sweep(cluster: TestCluster, { create, calls }: Subject): Promise<Result[]> {
+/** One change to the arguments of a valid call. */
+export interface Change {
+  readonly path: readonly string[];
+  /** Names the replacement in `Result.call`. */
+  readonly kind: string;
+  readonly wrong: unknown;
+}
+
+/** Replaces each argument, field and item with each of the wrong values. */
+export function wrongValues(args: readonly unknown[]): Change[] {
+  return pathsIn(args).flatMap((path) =>
+    Object.entries(WRONG_BY_NAME[path.at(-1) ?? ''] ?? WRONG).map(([kind, wrong]) => ({
+      path,
+      kind,
+      wrong: wrong as unknown,
+    })),
+  );
+}
+
+export async function sweep(
+  cluster: TestCluster,
+  { create, calls }: Subject,
+  changesOf: (args: readonly unknown[], context: Context, form: string) => readonly Change[],
+): Promise<Result[]> {
   const results: Result[] = [];
   let call = '';
   const log = (error: string): void => void results.push({ call, outcome: 'logged', error });
@@ -77,11 +107,10 @@ export async function sweep(cluster: TestCluster, { create, calls }: Subject): P
   };
   const attemptAll = async (): Promise<void> => {
     for (const [form, args] of Object.entries(calls(shared)))
-      for (const path of pathsIn(args))
-        for (const [kind, wrong] of Object.entries(WRONG_BY_NAME[path.at(-1) ?? ''] ?? WRONG)) {
-          call = `${form} ${path.join('.')}=${kind}`;
-          results.push(await attempt(form, path, wrong));
-        }
+      for (const { path, kind, wrong } of changesOf(args, shared, form)) {
+        call = `${form} ${path.join('.')}=${kind}`;
+        results.push(await attempt(form, path, wrong));
+      }
   };
   await cluster.advanceUntil(attemptAll(), { timeLimit: 600_000 });
   return results;

@@ -32,6 +32,6 @@ describe('lease renewal in a worker thread', () => {
       state: () => 'connected',
       onLeaseEvent: () => undefined,
     });
-    await expect(leases.grant({ ttl: 20 })).rejects.toMatchObject({ code: 'LEASE_LOST' });
+    await expect(leases.grant({ ttl: 1_000 })).rejects.toMatchObject({ code: 'LEASE_LOST' });
   });
 });
