@@ -239,14 +239,14 @@ export const scheduleCommands: readonly CommandSpec[] = [
 \`locks run\` does. The command gets QUORATE_LOCK, QUORATE_TOKEN and QUORATE_SCHEDULED_AT in its
 environment.
 
-If the rule restricts both the day of the month and the weekday, a day must match both fields. With
---day-fields crontab it must match either, as in a crontab.
+A rule that restricts both the day of the month and the weekday needs --day-fields. With crontab, a day
+must match either field, as in a crontab. With both, it must match both.
 
 ${SIGNAL_DETAILS}`,
     options: [
       { name: 'rule', value: 'RULE', summary: "when to run, as a cron expression: '0 3 * * *'" },
       { name: 'timezone', value: 'ZONE', summary: 'time zone of the rule, such as Europe/Berlin' },
-      { name: 'day-fields', value: 'both|crontab', summary: 'how the two day fields combine; default: both' },
+      { name: 'day-fields', value: 'both|crontab', summary: 'how the two day fields combine' },
       hangupOption,
     ],
     takesSignals: true,

@@ -9,7 +9,7 @@ import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
 import { cmp, get } from '../../api/txn.js';
 import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
 import { wrongType } from '../../core/argument-types.js';
-import { checkOptions } from '../../core/option-names.js';
+import { usableOptions } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import { runDetached } from '../runtime/callback-trace.js';
 import { reserveFrame } from '../runtime/nested-locks.js';
@@ -138,9 +138,7 @@ export class ClusterCron implements AsyncDisposable {
    * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
-    options ??= {};
-    checkOptions('schedule.close', options, { timeout: true });
-    const { timeout = Infinity } = options;
+    const { timeout = Infinity } = usableOptions(this.#deps.logger, 'schedule.close', options, { timeout: true });
     this.#closing.abort(stopReason('the schedule is closing'));
     this.#onClosed();
     if (this.#isInsideJob()) return;

@@ -44,17 +44,17 @@ export function ruleSlots({ rule, timezone, dayFields }: Spec, parse: ParseRule)
   return slotsOf({ ...parse(rule), isEitherDay }, timezone);
 }
 
-/** Returns a warning if the rule restricts both the day of the month and the weekday. */
-export function dayFieldsWarning(rule: string): string | undefined {
-  if (dayFieldsOf(rule).some((field) => field === '*' || field === '?')) return undefined;
-  return (
-    `rule ${JSON.stringify(rule)} runs only on days that match both day fields, while crontab runs when either matches. ` +
-    "Set dayFields (--day-fields in quoratectl) to 'crontab' or 'both'"
+/** Throws INVALID_ARGUMENT if the rule restricts both the day of the month and the weekday. */
+export function checkOneDayField(rule: string): void {
+  if (dayFieldsOf(rule).some((field) => /^[*?](\/1)?$/.test(field))) return;
+  throw invalidArgument(
+    `rule ${JSON.stringify(rule)} restricts both day fields, so it needs dayFields (--day-fields in quoratectl): ` +
+      "'crontab' runs on the days that match either field, and 'both' only on those that match both",
   );
 }
 
-/** Returns a warning if a step is larger than its field. Such a step matches only the first value of its range. */
-export function stepWarning(rule: string): string | undefined {
+/** Throws INVALID_ARGUMENT if a step is larger than its field. Such a step matches only the first value of its range. */
+export function checkSteps(rule: string): void {
   const fields = splitFields(rule);
   const problems = FIELDS.slice(-fields.length).flatMap(({ unit, period, min, max }, index) =>
     (fields[index] ?? '').split(',').flatMap((item) => {
@@ -64,10 +64,10 @@ export function stepWarning(rule: string): string | undefined {
       return `${item} matches only ${unit} ${first} of each ${period}, because the field has ${size} values`;
     }),
   );
-  if (problems.length === 0) return undefined;
-  return (
+  if (problems.length === 0) return;
+  throw invalidArgument(
     `rule ${JSON.stringify(rule)} has a step that is larger than its field: ${problems.join('; ')}. ` +
-    "Put a longer interval into a larger field, as in '0 */2 * * *' for every 2 hours"
+      "Put a longer interval into a larger field, as in '0 */2 * * *' for every 2 hours",
   );
 }
 

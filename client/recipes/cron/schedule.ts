@@ -4,7 +4,7 @@ import { ScheduleKeys } from '#common/recipes/schedule-keys.js';
 import { cmp, type Condition } from '../../api/txn.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
-import { checkOptions } from '../../core/option-names.js';
+import { usableOptions } from '../../core/option-names.js';
 import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { callbackObservers } from '../../lib/callback-observer.js';
 import { randomId } from '../../lib/random.js';
@@ -119,9 +119,7 @@ export class Schedule implements AsyncDisposable {
    * (default: Infinity) for them. Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
-    options ??= {};
-    checkOptions('schedule.close', options, { timeout: true });
-    const { timeout = Infinity } = options;
+    const { timeout = Infinity } = usableOptions(this.#args.deps.logger, 'schedule.close', options, { timeout: true });
     this.#closing.abort(stopReason('the schedule is closing'));
     this.#args.onClosed();
     this.#registration.resolve();

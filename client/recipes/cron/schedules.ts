@@ -10,13 +10,13 @@ import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronDeps } from './cron-deps.js';
-import { dayFieldsWarning, portableRule, stepWarning } from './crontab.js';
+import { checkOneDayField, checkSteps, portableRule } from './crontab.js';
 import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
 import { CRON_OPTIONS, type CronOptions, localOptionsFrom, specFrom } from './spec.js';
-import { timezoneWarning } from './zone.js';
+import { checkUnambiguous } from './zone.js';
 
 /** One entry in the history of a schedule. */
 export interface PastRun {
@@ -95,6 +95,7 @@ export class Schedules {
 
   /** Returns all schedules in the cluster, in the order of their keys. */
   async list(options: CallOptions = {}): Promise<readonly ScheduleInfo[]> {
+    checkOptions('schedules.list', options, CALL_OPTIONS);
     const { kv } = this.#deps;
     const left = this.#shareTimeout(options);
     const infos: ScheduleInfo[] = [];
@@ -114,6 +115,7 @@ export class Schedules {
   /** Returns the retained runs of a schedule, newest first. The list is empty if the schedule does not exist. */
   async history(name: string, options: CallOptions = {}): Promise<readonly PastRun[]> {
     checkName(name);
+    checkOptions('schedules.history', options, CALL_OPTIONS);
     const keys = ScheduleKeys.of(name);
     const { entries } = await this.#deps.kv.list({ prefix: keys.prefix }, options);
     return pastRuns(new Map(entries.map((kv) => [kv.key, kv])), keys);
@@ -156,6 +158,7 @@ export class Schedules {
   /** Deletes a schedule and its history, but no application keys. Instances that still run it register it again. */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
     checkName(name);
+    checkOptions('schedules.remove', options, CALL_OPTIONS);
     const { kv, txn } = this.#deps;
     const left = this.#shareTimeout(options);
     const keys = ScheduleKeys.of(name);
@@ -171,18 +174,16 @@ export class Schedules {
   /** @internal Applications call `client.cron`. */
   async start(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
     checkName(name);
+    checkOptions('client.cron', options, CRON_OPTIONS);
     const given = specFrom(options);
+    checkUnambiguous(given.timezone);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
-    const { replace = false } = options;
     const local = localOptionsFrom(options);
-    if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
-    this.#warn(name, timezoneWarning(spec.timezone));
-    this.#warn(name, stepWarning(given.rule));
-    if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
-    checkOptions('client.cron', options, CRON_OPTIONS);
-    if (replace) void this.#open.get(name)?.close({ timeout: Infinity });
+    checkSteps(given.rule);
+    if (options.dayFields === undefined) checkOneDayField(spec.rule);
+    if (options.replace === true) void this.#open.get(name)?.close({ timeout: Infinity });
     const args = { deps: this.#deps, name, spec, parse, job, local, executing: this.#executing };
     return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));
   }
@@ -192,7 +193,7 @@ export class Schedules {
     checkName(name);
     checkOptions('clusterCron', options, CLUSTER_CRON_OPTIONS);
     const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(options) };
-    this.#warn(name, timezoneWarning(policy.timezone));
+    checkUnambiguous(policy.timezone);
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));
   }
 
@@ -206,10 +207,6 @@ export class Schedules {
     if (options.timeout === undefined) return () => options;
     const left = timeLeft(this.#deps.clock, options);
     return () => ({ ...options, ...left() });
-  }
-
-  #warn(name: string, warning: string | undefined): void {
-    if (warning !== undefined) this.#deps.logger.warn(`schedule ${JSON.stringify(name)}: ${warning}`);
   }
 
   /** Creates and tracks a schedule. Rejects a duplicate name, as each would mistake the other's runs for its own. */

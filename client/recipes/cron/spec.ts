@@ -5,6 +5,7 @@ import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
 import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
 import { checkObject } from '../../core/argument-types.js';
+import { checkTtl } from '../../core/durations.js';
 import { checkInteger } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
@@ -23,7 +24,7 @@ export interface CronOptions extends OutageOptions, ProgressOptions {
   readonly timezone: string;
   /**
    * How to read a rule that restricts both the day of the month and the weekday. `both`: a day must match both fields.
-   * `crontab`: either, unless one begins with `*`. Default: `both`, with a warning for such a rule.
+   * `crontab`: either, unless one begins with `*`. Required for such a rule.
    */
   readonly dayFields?: 'both' | 'crontab';
   /**
@@ -67,8 +68,8 @@ export interface CronOptions extends OutageOptions, ProgressOptions {
    */
   readonly expectedDuration?: number | undefined;
   /**
-   * The TTL of a run's lease in milliseconds, which is how long a dead instance blocks the next run. A run outlasts an
-   * outage of two thirds of it. It applies only to this instance. Default: 10,000.
+   * The TTL of a run's lease in milliseconds (at least 1,000), which is how long a dead instance blocks the next run. A
+   * run outlasts an outage of two thirds of it. It applies only to this instance. Default: 10,000.
    */
   readonly ttl?: number;
 }
@@ -133,6 +134,7 @@ export function localOptionsFrom(options: Pick<CronOptions, LocalOptionName>): L
     throw invalidArgument(`the ${name} of a schedule must be above 0 and at most ${max} ms, not ${textOf(ms)}`);
   };
   const ttl = duration('ttl', TTL_MS_MAX) ?? TTL_MS;
+  checkTtl('ttl', ttl);
   const jobTimeout = duration('jobTimeout', Infinity) ?? Infinity;
   const expectedMs = duration('expectedDuration', EXPECTED_MS_MAX);
   checkProgressTimeout(options.progressTimeout);

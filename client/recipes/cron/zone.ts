@@ -1,7 +1,7 @@
 /** Converts between instants and the local times of a time zone. See local-times.ts for their representation. */
 import { assert } from '#common/assert.js';
 import { invalid } from '../../core/numbers.js';
-import type { QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
 import { DAY_MS } from './days.js';
 import { SECOND_MS } from './local-times.js';
 
@@ -93,14 +93,14 @@ export function checkTimezone(timezone: unknown): asserts timezone is string {
 
 /** The three-letter names of the IANA database. `Intl` also accepts legacy aliases, such as BST for Bangladesh. */
 const IANA_THREE_LETTERS = /^(CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)$/i;
-const OTHER_NON_IANA = /^([+-]|SystemV\/|US\/Pacific-New$|Canada\/East-Saskatchewan$)/i;
 
-/** Returns a warning for a zone that `Intl` accepts but the IANA database does not name. */
-export function timezoneWarning(timezone: string): string | undefined {
-  const isIana = timezone.length === 3 ? IANA_THREE_LETTERS.test(timezone) : !OTHER_NON_IANA.test(timezone);
-  if (isIana) return undefined;
+/** Throws INVALID_ARGUMENT for such an alias. A stored schedule may have one, so `checkTimezone` accepts it. */
+export function checkUnambiguous(timezone: string): void {
+  if (!/^[a-z]{3}$/i.test(timezone) || IANA_THREE_LETTERS.test(timezone)) return;
   const { timeZone } = new Intl.DateTimeFormat('en-US', { timeZone: timezone }).resolvedOptions();
-  return `timezone ${JSON.stringify(timezone)} is not an IANA name and is read as ${timeZone}: use a name such as 'Europe/London'`;
+  throw invalidArgument(
+    `timezone ${JSON.stringify(timezone)} is ambiguous, and Node.js reads it as ${timeZone}: use an IANA name such as 'Europe/London'`,
+  );
 }
 
 function noTimezone(value: unknown, cause?: RangeError): QuorateError {

@@ -1,8 +1,9 @@
 /** Tests rule changes, crontab syntax, and application keys under a schedule's prefix. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { portableRule, ruleSlots, stepWarning } from '../../../../client/recipes/cron/crontab.js';
+import { checkSteps, portableRule, ruleSlots } from '../../../../client/recipes/cron/crontab.js';
 import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
-import { specFrom } from '../../../../client/recipes/cron/spec.js';
+import { specFrom, specText } from '../../../../client/recipes/cron/spec.js';
+import { clusterCron } from '../../../../client/cron-index.js';
 import type { CronOptions } from '../../../../client/index.js';
 import { Instances } from './instances.js';
 
@@ -57,20 +58,46 @@ describe('crontab compatibility', () => {
     },
   );
 
-  it('warns of a non-IANA time zone, and of a rule with both day of month and weekday unless dayFields is set', async () => {
-    await all.start('a', { rule: '0 0 15 * 5', timezone: 'BST' });
-    await all.start('b', { rule: '0/5 0 15 * 5', timezone: 'CET', dayFields: 'both' });
-    expect(all.warnings.filter((text) => /IANA|day fields/.test(text))).toEqual([
-      expect.stringMatching(/^a: .*Asia\/Dhaka/),
-      expect.stringMatching(/^a: .*both day fields/),
-    ]);
+  it.each([
+    [{ rule: '*/90 * * * *' }, 'larger than its field'],
+    [{ timezone: 'BST' }, 'Asia/Dhaka'],
+    [{ timezone: 'ist' }, 'ambiguous'],
+    [{ rule: '0 0 15 * 5' }, 'needs dayFields'],
+    [{ rule: '0 0 */2 * 5' }, 'needs dayFields'],
+    [{ ttl: 30 }, 'pass 30000'],
+  ])('refuses %j, and neither registers nor replaces a schedule', async (options, text) => {
+    const { client } = await all.start('a');
+    await all.until(2);
+    const before = await client.schedules.list();
+    const starting = client.cron('job', { rule: '0 3 * * *', timezone: 'UTC', replace: true, ...options }, () => {});
+    await expect(starting).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(text) });
+    const runs = all.slots.length;
+    await all.until(5);
+    expect(all.slots.length).toBeGreaterThan(runs);
+    expect((await client.schedules.list())[0]?.rule).toBe(before[0]?.rule);
   });
 
-  it('warns of a step that is larger than its field, and runs the schedule', async () => {
-    await all.start('a', { rule: '*/90 * * * * *' });
+  it('refuses an ambiguous time zone in clusterCron', async () => {
+    const client = await all.cluster.connect('client');
+    await expect(clusterCron(client, { name: 'job', timezone: 'BST' })).rejects.toThrow('ambiguous');
+  });
+
+  it.each<Partial<CronOptions>>([
+    { rule: '0/5 0 15 * 5', timezone: 'CET', dayFields: 'both' },
+    { rule: '0 9 */1 * 1-5', timezone: 'Etc/GMT-1' },
+  ])('accepts %j without a warning', async (options) => {
+    await all.start('a', options);
+    expect(all.warnings).toEqual([]);
+  });
+
+  it('follows a stored rule that it would refuse as an argument', async () => {
+    const { client } = await all.start('a');
+    await all.until(0.5);
+    const spec = specFrom({ rule: '*/90 * * 1-31 * 0-6', timezone: 'BST', version: 1 });
+    await client.kv.put('cron/job/spec', specText({ ...spec, since: 0, carried: [] }));
     await all.until(130);
-    expect(all.slots).toEqual(['00:01:00', '00:02:00']);
-    expect(all.warnings).toEqual([expect.stringContaining('*/90 matches only second 0 of each minute')]);
+    expect(all.slots.slice(-2)).toEqual(['00:01:00', '00:02:00']);
+    expect(await client.schedules.list()).toMatchObject([{ rule: spec.rule, timezone: 'BST' }]);
   });
 
   it.each([
@@ -84,13 +111,13 @@ describe('crontab compatibility', () => {
     ['*/90 */25 * * *', '60 values; */25 matches only hour 0 of each day', '0 0 * * *'],
   ])('names the times at which the oversized step of %s runs', async (rule, text, equivalent) => {
     const parse = await loadParser();
-    expect(stepWarning(rule)).toContain(text);
+    expect(() => checkSteps(rule)).toThrow(text);
     expect(parse(portableRule(rule, parse))).toEqual(parse(equivalent));
   });
 
   it.each(['*/60 */60 */24 */31 */12 */7', '*/45 * * * *', '0 0 L * 5#2', '@daily'])(
-    'does not warn of the steps of %s',
-    (rule) => expect(stepWarning(rule)).toBeUndefined(),
+    'accepts the steps of %s',
+    (rule) => expect(() => checkSteps(rule)).not.toThrow(),
   );
 
   it('rejects @every with examples, and with the limit of a step', async () => {
