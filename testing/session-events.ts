@@ -1,6 +1,7 @@
 /** Reads the frames of one session stream, and reports the events at which `explore` can place a fault. */
 import type { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { ClientFrame, type Reply, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
+import { COPY_PREFIX } from '../client/recipes/data/config.js';
 import type { FaultEvent } from './api.js';
 
 export interface ClientEvent {
@@ -58,6 +59,8 @@ export class SessionEvents {
   readonly #subscribedLocks = new Map<string, string>();
   /** The numbers of the pending transactions that release the lock of `once`. */
   readonly #onceStores = new Set<bigint>();
+  /** The numbers of the pending requests that are no events. */
+  readonly #uncounted = new Set<bigint>();
   /** The locks that a frame in flight grants. */
   readonly #grants = new WeakMap<Uint8Array, readonly string[]>();
 
@@ -73,12 +76,13 @@ export class SessionEvents {
     for (const { number, request } of frame.value.requests) {
       if (request?.$case === 'leaseGrant') leaseTtlMs = Math.max(leaseTtlMs, Number(request.value.TTL) * 1_000);
       if (request?.$case === 'txn' && releasesOnce(request.value)) this.#onceStores.add(number);
+      if (isConfigCleanup(request)) this.#uncounted.add(number);
       const lock = awaitedLock(request);
       if (lock !== undefined) this.#awaitedLocks.set(number, lock);
     }
     this.#report(
       'request',
-      frame.value.requests.map(({ request }) => request?.$case),
+      frame.value.requests.filter(({ number }) => !this.#uncounted.has(number)).map(({ request }) => request?.$case),
       { leaseTtlMs, savesRequest: frame.value.requests.some(({ number }) => this.#onceStores.has(number)) },
     );
   }
@@ -92,10 +96,11 @@ export class SessionEvents {
       frame.value.replies.flatMap((reply) => this.#grantedLock(reply) ?? []),
     );
     const stores = frame.value.replies.filter(({ number }) => this.#onceStores.delete(number));
+    const counted = frame.value.replies.filter(({ number }) => !this.#uncounted.delete(number));
     this.#report(
       'reply',
-      frame.value.replies.map(({ reply }) => (reply?.$case === 'range' ? 'read' : reply?.$case)),
-      { isWritten: frame.value.replies.some(isWritten), savesRequest: stores.length > 0 },
+      counted.map(({ reply }) => (reply?.$case === 'range' ? 'read' : reply?.$case)),
+      { isWritten: counted.some(isWritten), savesRequest: stores.length > 0 },
     );
   }
 
@@ -136,6 +141,14 @@ function releasesOnce({ success }: TxnRequest): boolean {
       ? releasesOnce(request.value)
       : request?.$case === 'requestRelease' && ONCE_LOCK.test(Buffer.from(request.value.name).toString()),
   );
+}
+
+/** A config checks for an outdated copy of its value, and deletes it. Recorded replays have no numbers for these requests. */
+function isConfigCleanup(request: Request['request']): boolean {
+  const isCopy = (key: Uint8Array): boolean => Buffer.from(key).includes(COPY_PREFIX);
+  if (request?.$case === 'read') return request.value.range?.keysOnly === true && isCopy(request.value.range.key);
+  const deletion = request?.$case === 'txn' ? request.value.success[0]?.request : undefined;
+  return deletion?.$case === 'requestDeleteRange' && isCopy(deletion.value.key);
 }
 
 function isWritten({ reply }: Reply): boolean {

@@ -1,9 +1,10 @@
 /**
  * A live value that ignores invalid writes. An instance that starts while the key is invalid looks for the last valid
  * value in the key's history, and then in a copy that running instances maintain, because history gets compacted.
+ * The instances delete the copy when its key is gone, because the value may be a secret.
  */
 import type { StandardSchema } from '../../api/standard-schema.js';
-import { cmp, put } from '../../api/txn.js';
+import { cmp, del, put } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -32,7 +33,7 @@ export interface ConfigChange<Value> {
 }
 
 const CONFIG_OPTIONS: NamesOf<ConfigOptions<unknown>> = { default: true, codec: true, ...CALL_OPTIONS };
-const COPY_PREFIX = 'lastValidConfig/';
+export const COPY_PREFIX = 'lastValidConfig/';
 /** A copy starts with the revision of its value in this many digits. */
 const REVISION_DIGITS = 16;
 /** The most earlier versions of the key that are read. */
@@ -59,17 +60,17 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   #current: KeyValue | null = null;
   /** The revision that wrote the value in use, or 0 for the default. */
   #validRevision = 0;
-  /** The newest valid entry that still has to be copied, and whether a copy is being written. */
-  #unsaved: KeyValue | undefined;
-  #isSaving = false;
+  /** The newest change of the copy that has not started yet. */
+  #nextCopyUpdate: (() => Promise<void>) | undefined;
+  #isUpdatingCopy = false;
 
   /** @internal */
   constructor(deps: RecipeDeps, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
-    super(deps, key, `the config ${JSON.stringify(key)}`);
     checkOptions('client.config', options, CONFIG_OPTIONS);
     checkSchema('the schema in client.config(key, schema, options)', schema);
     if (!Object.hasOwn(options ?? {}, 'default')) throw invalidArgument('client.config needs the option default');
+    super(deps, key, `the config ${JSON.stringify(key)}`);
     this.#deps = deps;
     this.#key = key;
     this.#codec = new TypedValues(schema, options.codec);
@@ -113,12 +114,13 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
       kv === null || before === null
         ? kv === before
         : kv.modRevision === before.modRevision && bufferFrom(kv.value).equals(before.value);
+    if (kv === null) void this.#updateCopy(() => this.#deleteOutdatedCopy(revision(0)));
     if (isSame) return this.publish(at, []);
     const decoded = kv === null ? { value: this.#default } : await this.#decode(kv.value);
     if ('value' in decoded) {
       this.#state = { value: decoded.value, error: undefined };
       this.#validRevision = kv?.modRevision ?? 0;
-      if (kv !== null) void this.#save(kv);
+      if (kv !== null) void this.#updateCopy(() => this.#copy(kv));
     } else if (kv !== null) {
       // A key that was deleted and created again starts from the default.
       const isNewKey = before?.createRevision !== kv.createRevision;
@@ -127,6 +129,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
       const { value, at: validRevision } = found !== undefined && found.at > kept.at ? found : kept;
       this.#state = { value, error: decoded.error };
       this.#validRevision = validRevision;
+      if (validRevision === 0) void this.#updateCopy(() => this.#deleteOutdatedCopy(kv.createRevision));
       this.#deps.logger.warn(`${decoded.error.message}; the last valid value stays in use`);
     }
     this.#current = kv;
@@ -139,7 +142,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
       kv = await this.#read(this.#key, revision(kv.modRevision - 1));
       const decoded = kv === null ? undefined : await this.#decode(kv.value);
       if (kv === null || decoded === undefined || !('value' in decoded)) continue;
-      void this.#save(kv);
+      void this.#updateCopy(this.#copy.bind(this, kv));
       return { ...decoded, at: kv.modRevision };
     }
     const copy = await this.#read(COPY_PREFIX + this.#key);
@@ -161,28 +164,51 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
     }
   }
 
-  /** Copies a valid value, unless the copy is as new. Never rejects: a client without write permission just reads. */
-  async #save(kv: KeyValue): Promise<void> {
-    this.#unsaved = kv;
-    if (this.#isSaving) return;
-    this.#isSaving = true;
-    for (let next: KeyValue | undefined = kv; next !== undefined; next = this.#unsaved) {
-      this.#unsaved = undefined;
-      await this.#copy(next).catch((error: unknown) => this.#deps.logger.debug(`cannot copy ${this.#key}`, error));
+  /** Runs one change of the copy at a time. Never rejects: a client without write permission just reads. */
+  async #updateCopy(update: () => Promise<void>): Promise<void> {
+    this.#nextCopyUpdate = update;
+    if (this.#isUpdatingCopy) return;
+    this.#isUpdatingCopy = true;
+    for (let next: typeof update | undefined = update; next !== undefined; next = this.#nextCopyUpdate) {
+      this.#nextCopyUpdate = undefined;
+      await next().catch((error: unknown) => this.#deps.logger.debug(`cannot update the copy of ${this.#key}`, error));
     }
-    this.#isSaving = false;
+    this.#isUpdatingCopy = false;
   }
 
-  async #copy({ modRevision, value }: KeyValue): Promise<void> {
+  /** Deletes a copy from before the key's deletion. `createRevision` is that of the key, or 0 while it is absent. */
+  async #deleteOutdatedCopy(createRevision: Revision): Promise<void> {
+    const key = COPY_PREFIX + this.#key;
+    const retrying = { signal: this.signal, retryIf: isUnavailableOrBusy };
+    const { entries } = await withRetries(this.#deps, retrying, (attempt) =>
+      this.#deps.kv.list(key, { keysOnly: true, ...attempt }),
+    );
+    const [copy] = entries;
+    const hasKey = createRevision > 0;
+    if (copy === undefined || (hasKey && copy.modRevision > createRevision)) return;
+    const unchanged = [
+      cmp(this.#key).createRevision.equals(createRevision),
+      cmp(key).modRevision.equals(copy.modRevision),
+    ];
+    const txn = this.#deps
+      .txn()
+      .if(...unchanged)
+      .then(del(key));
+    await commitWithRetries(this.#deps, retrying, txn);
+  }
+
+  /** Copies a valid value, unless the copy is as new. */
+  async #copy({ createRevision, modRevision, value }: KeyValue): Promise<void> {
     const key = COPY_PREFIX + this.#key;
     const copy = await this.#read(key);
     if (copy !== null && revisionOfCopy(copy) >= modRevision) return;
     const stamp = String(modRevision).padStart(REVISION_DIGITS, '0');
     // A restore may have removed the value meanwhile.
     const isInHistory = cmp(this.#key).modRevision.greaterThan(revision(modRevision - 1));
+    const isSameKey = cmp(this.#key).createRevision.equals(createRevision);
     const write = put(key, Buffer.concat([Buffer.from(stamp), value]));
     for (const isOlder of [cmp(key).absent(), cmp(key).value.lessThan(stamp)].slice(copy === null ? 0 : 1)) {
-      const txn = this.#deps.txn().if(isInHistory, isOlder).then(write);
+      const txn = this.#deps.txn().if(isInHistory, isSameKey, isOlder).then(write);
       if ((await commitWithRetries(this.#deps, { signal: this.signal }, txn)).ok) return;
     }
   }

@@ -11,6 +11,7 @@ import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { isDueThisMinute } from '../../lib/logger.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { WatchEvent } from '../../wire/watch-wire.js';
@@ -57,6 +58,8 @@ export const MIRROR_LIMITS = { maxKeys: 100_000, maxBytes: 67_108_864 } as const
 /** How long `waitFor` waits for events before it reads the cluster. The wait doubles up to the maximum. */
 const PROBE_MS = 50;
 const PROBE_MS_MAX = 1_000;
+/** The most invalid values that a mirror logs per minute. One change of the schema can invalidate all keys. */
+const WARNINGS_MAX = 5;
 const NEWEST = { limit: 1, keysOnly: true, sort: { by: 'modRevision', order: 'descending' } } as const;
 
 /**
@@ -84,18 +87,19 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
   /** The part of a snapshot that has arrived. It replaces the contents when it is complete. */
   #snapshot: { readonly items: Updates<Value>; bytes: number } = { items: new Map(), bytes: 0 };
   #isProbing = false;
+  #warningsLeft = 0;
   /** Wakes each pending `waitFor`. */
   readonly #waiters = new Set<() => void>();
 
   /** @internal */
   constructor(deps: RecipeDeps, prefix: string, options: MirrorOptions<Value>) {
     if (typeof prefix !== 'string') throw invalidArgument('the prefix of a mirror must be a string');
-    super(deps, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
     checkOptions('client.mirror', options, MIRROR_OPTIONS);
     checkSchema('value', options?.value);
     const { value, codec, maxKeys = MIRROR_LIMITS.maxKeys, maxBytes = MIRROR_LIMITS.maxBytes } = options;
     checkInteger('maxKeys', maxKeys, 1);
     checkInteger('maxBytes', maxBytes, 1);
+    super(deps, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
     this.#deps = deps;
     this.#prefix = prefix;
     this.#codec = new TypedValues(value, codec);
@@ -239,10 +243,20 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
     this.#items.set(key, item);
     if (item.error !== undefined) {
       this.#invalid.set(key, item.error);
+      if (isReported) this.#warnOfInvalid(item.error);
       return isReported ? { kind: 'invalid', key, previous, error: item.error } : undefined;
     }
     this.#values.set(key, item.value);
     return isReported ? { kind: 'put', key, previous, value: item.value } : undefined;
+  }
+
+  #warnOfInvalid({ detail }: QuorateError): void {
+    const { clock, logger } = this.#deps;
+    if (isDueThisMinute(this, clock.now(), 'invalid')) this.#warningsLeft = WARNINGS_MAX;
+    if (this.#warningsLeft === 0) return;
+    this.#warningsLeft -= 1;
+    const end = this.#warningsLeft === 0 ? '. For the rest of this minute, only mirror.invalid lists such keys' : '';
+    logger.warn(`the mirror of ${JSON.stringify(this.#prefix)} omits a key with an invalid value: ${detail}${end}`);
   }
 
   async #itemOf({ key, keyBytes, value, modRevision }: KeyValue): Promise<Item<Value>> {

@@ -316,7 +316,13 @@ class FeedConsumer {
     const forget = onAbort(signal, () => timer.cancel());
     try {
       for await (const batch of watch) {
-        if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;
+        if (signal.aborted) return;
+        if (batch.kind === 'resync') {
+          this.#worker.warn(
+            'a snapshot follows, because the history that the consumer needs was compacted or replaced',
+          );
+          if (!hasSnapshots) return;
+        }
         if (batch.kind === 'initial')
           await this.#deliverInParts({ ...batch, entries: batch.entries.filter((kv) => !isCursor(kv)) });
         else if (batch.kind !== 'events') await this.#deliver(batch);

@@ -73,6 +73,23 @@ describe('client.mirror (a live local copy of a key prefix)', () => {
     expect(client.stats().watches).toBe(0);
   });
 
+  it('logs an invalid write that removes a key, at most five times a minute', async () => {
+    const { cluster, other } = await startWithClients();
+    const logged: string[] = [];
+    const logger = { ...silentLogger, warn: (message: string) => void logged.push(message) };
+    const client = await cluster.connect('logged', { namespace: 'app/', logger });
+    await client.kv.put('m/0', '1');
+    await client.mirror('m/', { value });
+    for (let index = 0; index < 20; index += 1) await other.kv.put(`m/${index}`, '"text"');
+    await cluster.advance(60_000);
+    expect(logged).toHaveLength(5);
+    expect(logged[0]).toContain('omits a key with an invalid value: m/0: ');
+    expect(logged[4]).toContain('only mirror.invalid lists');
+    await other.kv.put('m/late', 'bad');
+    await cluster.advance(100);
+    expect(logged.slice(5)).toEqual([expect.stringContaining('m/late')]);
+  });
+
   it('stops updating but stays readable when it exceeds its size limit', async () => {
     const { cluster } = await startWithClients();
     const logged: string[] = [];
@@ -162,6 +179,34 @@ describe('client.config (a live, validated value of one key)', () => {
     await other.kv.delete('c');
     await other.kv.put('c', 'bad');
     expect([(await open(other)).value, running.value]).toEqual([0, 0]);
+  });
+
+  it.each([
+    ['a deletion', true, false],
+    ['a deletion and an invalid value', true, true],
+    ['a deletion while no reader runs', false, false],
+    ['a deletion and an invalid value while no reader runs', false, true],
+  ])('deletes its copy of the value after %s', async (_, isRunning, isRecreated) => {
+    const { cluster, client, other } = await startWithClients();
+    await other.kv.put('c', '1');
+    const config = await open(client);
+    await cluster.advance(100);
+    expect(await other.kv.count('lastValidConfig/c')).toBe(1);
+    if (!isRunning) config.close();
+    await Promise.all([other.kv.delete('c'), isRecreated && other.kv.put('c', 'bad')]);
+    if (!isRunning) await open(other);
+    await cluster.advance(100);
+    expect(await other.kv.count('lastValidConfig/c')).toBe(0);
+  });
+
+  it('keeps the copy of the current key if only its own schema rejects that value', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await other.kv.put('c', '1');
+    await open(client);
+    await cluster.advance(100);
+    await other.config('c', z.string(), { default: '' });
+    await cluster.advance(100);
+    expect(await other.kv.count('lastValidConfig/c')).toBe(1);
   });
 
   it('rejects options without a schema or without a default value', async () => {

@@ -55,8 +55,11 @@ describe('a change feed (a watch with a stored cursor)', () => {
     await second.stop();
     for (const key of ['d/a', 'x']) await write(key);
     await compact();
+    const warnings = (): readonly string[] => cluster.timeline.filter((line) => line.includes('a snapshot follows'));
+    expect(warnings()).toEqual([]);
     consume(client);
     expect(await seenIn(100)).toEqual(['resync', 'd/a', 'synced']);
+    expect(warnings()).toEqual([expect.stringContaining('was compacted')]);
   });
 
   it.each(['initial', 'events'])(
