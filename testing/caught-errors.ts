@@ -1,5 +1,5 @@
 /** Collects the errors of the application's callbacks that the SDK has caught, and puts the jobs into the timeline. */
-import { messageOf } from '../client/core/quorate-error.js';
+import { messageOf, propertyOf } from '../client/core/quorate-error.js';
 import type { CallbackObserver, CallbackRun } from '../client/lib/callback-observer.js';
 import type { CaughtError } from './api.js';
 import { signatureOf } from './application-frame.js';
@@ -47,6 +47,8 @@ export class CallbackLog {
   readonly errors = new CaughtErrors();
   /** For each schedule, queue and partition set: when its first job started or was due, and whether one has started. */
   readonly firstJobs = new Map<string, FirstJob>();
+  /** Receives each failed assertion that the SDK has caught. Set by `explore`. */
+  onAssertion: ((error: unknown) => void) | undefined;
   readonly #deps: CallbackLogDeps;
 
   constructor(deps: CallbackLogDeps) {
@@ -67,7 +69,8 @@ export class CallbackLog {
       if (process.isEnded) return;
       timeline.add(`${label} fails in ${source}: ${messageOf(error)}`);
       this.errors.add({ seed, client, source, error, count: 1 });
-      warnings.caught(client, source, error);
+      if (isAssertion(error)) this.onAssertion?.(error);
+      else warnings.caught(client, source, error);
     };
     return {
       caught,
@@ -100,4 +103,11 @@ export class CallbackLog {
     const { atMs, hasStarted } = known ?? job;
     this.firstJobs.set(owner, { atMs: Math.min(atMs, job.atMs), hasStarted: hasStarted || job.hasStarted });
   }
+}
+
+/** Recognizes the errors of `node:assert`, Chai and Vitest by their name. Jest's errors have no name of their own. */
+function isAssertion(error: unknown): boolean {
+  return (
+    String(propertyOf(error, 'name')).endsWith('AssertionError') || propertyOf(error, 'matcherResult') !== undefined
+  );
 }

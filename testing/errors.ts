@@ -8,12 +8,13 @@ import type { Fault } from './api.js';
  * - `NO_LEADER`: `cluster.leader` was read while the cluster had no leader.
  * - `CLOSED`: the cluster was used after `close`.
  * - `KILLED`: a process was killed before the function that `process.run` gave it had finished.
+ * - `UNTESTED`: `explore` was to inject faults, but no seed tested anything.
  */
 export class TestClusterError extends Error {
   override readonly name = 'TestClusterError';
 
   constructor(
-    readonly code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED',
+    readonly code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED' | 'UNTESTED',
     message: string,
   ) {
     super(message);

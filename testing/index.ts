@@ -63,7 +63,9 @@ export function deploy(cluster: TestCluster, name: string, options: { readonly o
  * the scenario ends. The faults end when the scenario calls `cluster.recover()`.
  *
  * @returns How many faults hit and how many locks changed hands, with warnings if the runs tested too little.
- * @throws ScenarioError, with the seed and the shrunk timeline, for the first seed on which the scenario or an instance throws.
+ * @throws ScenarioError, with the seed and the shrunk timeline, for the first seed on which the scenario or an instance throws,
+ * or an assertion fails in a callback whose errors the SDK catches.
+ * @throws TestClusterError with the code UNTESTED if no seed tested anything, unless `faults` is empty or `replay` is given.
  * @example
  * ```ts
  * await explore({ seeds: 100, virtualGlobals: true }, async (cluster) => {

@@ -48,18 +48,17 @@ export class InstanceWarnings {
     this.#add('close', `closing a dependency of trackCalls failed, so its connection may be open: ${messageOf(error)}`);
   }
 
-  /** Receives an error that the SDK has caught. Other errors than assertions and programming errors may be intended. */
+  /** Receives an error that the SDK has caught. Other errors than programming errors may be intended. */
   caught(client: string, source: string, error: unknown): void {
     const name = String(propertyOf(error, 'name'));
-    // Jest's errors have no name of their own, and `fetch` reports a network error as a TypeError with a cause.
-    const isAssertion = name.endsWith('AssertionError') || propertyOf(error, 'matcherResult') !== undefined;
-    if (!isAssertion && (!PROGRAMMING_ERRORS.has(name) || propertyOf(error, 'cause') !== undefined)) return;
+    // `fetch` reports a network error as a TypeError with a cause.
+    if (!PROGRAMMING_ERRORS.has(name) || propertyOf(error, 'cause') !== undefined) return;
     const frames = String(propertyOf(error, 'stack'))
       .split('\n')
       .filter((line) => /^\s+at /.test(line));
     this.#add(
       `caught ${signatureOf(error)}`,
-      `${isAssertion ? 'an assertion failed' : `a ${name} was thrown`} in a job of ${JSON.stringify(client)}, where the ` +
+      `a ${name} was thrown in a job of ${JSON.stringify(client)}, where the ` +
         `SDK catches it: ${messageOf(error).split('\n')[0]}. Report it with cluster.fail(error). It was in ${source}` +
         frames
           .slice(0, FRAMES_MAX)

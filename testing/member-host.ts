@@ -1,5 +1,4 @@
 /** One member of a test cluster: its disk, which survives restarts, and the real services that run on it. */
-import { FEATURE_LEVEL } from '../server/lib/feature-level.js';
 import { silentLogger as logger } from '../server/lib/logger.js';
 import type { Random } from '../server/lib/random.js';
 import { Tokens } from '../server/member/auth/tokens.js';
@@ -61,8 +60,6 @@ const NODE_OPTIONS: NodeOptions = {
   snapshotCount: 500,
   snapshotCatchUpEntries: 250,
   checkInvariants: false,
-  // The first write enables all features. Enabling one later would fail while a member is down.
-  features: { known: FEATURE_LEVEL, levelOf: () => FEATURE_LEVEL },
 };
 /** The server's defaults. */
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128, watchProgressIntervalMs: 600_000 } as const;

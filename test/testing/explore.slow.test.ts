@@ -243,28 +243,52 @@ describe('a fault at an event', () => {
 describe('the warnings of explore', () => {
   const onePut = async (cluster: TestCluster) => (await cluster.connect('a')).kv.put('x', '');
 
-  it('report seeds without a fault, also as a process warning', async () => {
+  it('report untested seeds, also as a process warning', async () => {
     const emitted: string[] = [];
     const listener = ({ message }: Error) => emitted.push(message);
     process.on('warning', listener);
     onTestFinished(() => void process.off('warning', listener));
-    const report = await explore({ seeds: 3, eventFaults: false }, onePut);
+    const report = await explore({ seeds: 3, eventFaults: false, faults: ['crashMember'] }, async (cluster) => {
+      if (cluster.seed < 3) return onePut(cluster);
+      await cluster.advance(20_000);
+      return (await cluster.connect('a', { timeout: 300_000 })).kv.put('x', '');
+    });
     expect(report).toMatchObject({
-      untestedSeeds: 3,
-      warnings: [expect.stringContaining('3 of 3 seeds tested nothing')],
+      untestedSeeds: 2,
+      warnings: [expect.stringContaining('2 of 3 seeds tested nothing')],
     });
     await expect.poll(() => emitted).toContain(`explore: ${report.warnings[0]}`);
   });
 
-  it('report seeds whose faults came after the work', async () => {
-    const report = await explore({ seeds: 2, eventFaults: false, faults: ['pauseClient'] }, async (cluster) => {
+  it('become a failure if no seed has a fault', async () => {
+    await expect(explore({ seeds: 3, eventFaults: false }, onePut)).rejects.toMatchObject({
+      code: 'UNTESTED',
+      message: expect.stringContaining('3 of 3 seeds tested nothing'),
+    });
+  });
+
+  it('become a failure if the faults of all seeds came after the work', async () => {
+    const exploring = explore({ seeds: 2, eventFaults: false, faults: ['pauseClient'] }, async (cluster) => {
       await onePut(cluster);
       await cluster.advance(20_000);
       await cluster.recover();
+      expect(cluster.timeline.join()).toContain('is paused');
       await (await cluster.connect('checker')).kv.get('x');
     });
-    expect(report.faults.pauseClient).toBeGreaterThan(0);
-    expect(report.warnings).toEqual([expect.stringContaining('tested nothing')]);
+    await expect(exploring).rejects.toMatchObject({ code: 'UNTESTED' });
+  });
+
+  it.each([
+    ['node:assert', new assert.AssertionError({ message: 'wrong' })],
+    ['Jest', Object.assign(new Error('wrong'), { matcherResult: {} })],
+  ])('become a failure if the SDK catches an assertion of %s', async (_, error) => {
+    const { cause } = await failureOf({ seeds: 1, faults: [], virtualGlobals: true }, (cluster) => {
+      cluster.spawn('a', (client) =>
+        client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, () => Promise.reject(error)),
+      );
+      return cluster.advance(2_000);
+    });
+    expect(cause).toBe(error);
   });
 
   it('report that no lock was ever lost', async () => {
@@ -280,8 +304,9 @@ describe('the warnings of explore', () => {
   });
 
   it('report a scenario without instances that does not handle a timeout', async () => {
-    const { warnings } = await explore({ seeds: 12, faults: ['dropReply'] }, onePut);
-    expect(warnings).toContainEqual(expect.stringContaining('did not handle DEADLINE_EXCEEDED'));
+    await expect(explore({ seeds: 12, faults: ['dropReply'] }, onePut)).rejects.toThrow(
+      /tested nothing.*Warning: .*did not handle DEADLINE_EXCEEDED/s,
+    );
   });
 
   it('report every replayed fault that no longer hits', async () => {
@@ -305,15 +330,9 @@ describe('the warnings of explore', () => {
     ['waited on real I/O at', () => readFile(import.meta.filename)],
     ['waited on real I/O at', () => promisify(pbkdf2)('a', 'b', 1, 8, 'sha256')],
     [
-      'an assertion failed in a job of "a", where the SDK catches it: wrong',
-      (client: Client) => client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, () => assert.fail('wrong')),
-    ],
-    [
-      'where the SDK catches it: from Jest',
+      'a TypeError was thrown in a job of "a", where the SDK catches it: wrong',
       (client: Client) =>
-        client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, () => {
-          throw Object.assign(new Error('from Jest'), { matcherResult: {} });
-        }),
+        client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, () => Promise.reject(new TypeError('wrong'))),
     ],
   ])('report: %s', async (text, main) => {
     const { warnings } = await explore({ seeds: 1, faults: [], virtualGlobals: true }, (cluster) => {

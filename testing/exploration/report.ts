@@ -1,6 +1,7 @@
 /** Sums up the runs of one call of `explore`, and warns if they tested less than the test suggests. */
 import type { ExploreReport } from '../api.js';
 import { CaughtErrors, OWNERS_MAX } from '../caught-errors.js';
+import { TestClusterError } from '../errors.js';
 import type { Coverage } from './coverage.js';
 import { DEPLOY_KINDS, FAULT_KINDS, type Kind, OUTAGE_KINDS, type PlannedFault } from './faults.js';
 import { describeStep } from './injector.js';
@@ -76,7 +77,7 @@ export class ReportBuilder {
     this.#warn('missed', `in seed ${seed}, ${subject} of replay had no effect: ${faults.map(formatFault).join(', ')}`);
   }
 
-  /** `kinds` are the kinds of random faults that the runs had. */
+  /** `kinds` are the kinds of random faults that the runs had. Throws UNTESTED if they had some, but tested nothing. */
   finish(kinds: readonly Kind[], coverage?: Coverage): ExploreReport {
     const [untried] = coverage?.untried ?? [];
     if (coverage !== undefined && untried !== undefined) {
@@ -119,11 +120,15 @@ export class ReportBuilder {
       );
     }
     if (kinds.length > 0 && untestedSeeds * 2 > this.#seeds) {
-      this.#warn(
-        'untested',
+      const text =
         `${untestedSeeds} of ${this.#seeds} seeds tested nothing, because no fault hit while a client was at ` +
-          'work, or the faults kept a job from starting. Let the scenario wait for its instances, or run more seeds or kinds of faults',
-      );
+        'work, or the faults kept a job from starting. Let the scenario wait for its instances, or run more seeds or kinds of faults';
+      if (untestedSeeds === this.#seeds) {
+        const warnings = [...this.#warnings.values()].map((warning) => `Warning: ${warning}.`);
+        const message = [`${text}. For a test without faults, pass { faults: [] }.`, ...warnings].join('\n\n');
+        throw new TestClusterError('UNTESTED', message);
+      }
+      this.#warn('untested', text);
     }
     return {
       seeds: this.#seeds,

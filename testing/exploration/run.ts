@@ -42,6 +42,7 @@ export interface Run {
 export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): Promise<Run> {
   const cluster = await VirtualCluster.start({ ...setup.cluster, seed });
   const injector = new Injector(cluster, plan);
+  cluster.callbacks.onAssertion = (error) => cluster.fail(error);
   let failure: Run['failure'];
   let unhandledCode: string | undefined;
   const scenario = async (): Promise<void> => {
