@@ -1,19 +1,50 @@
-/** Names the first part of a serializable value that has another type after a JSON round trip, such as "Date". */
-export function findLossInJson(value: unknown): string | undefined {
-  let found: string | undefined;
-  JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
-    const part = this[key];
-    if (part !== undefined || Array.isArray(this)) found ??= describeLoss(part, converted);
-    return converted;
-  });
-  return found;
+/** Serializes values as JSON, and refuses the parts that JSON does not preserve. */
+import { types } from 'node:util';
+
+/** The message names the type and the path of the part. */
+export class JsonLoss extends Error {}
+
+/** Returns the type of a part that must be refused. `converted` is the result of its `toJSON` method, if it has one. */
+type LossOf = (converted: unknown, holder: Readonly<Record<string, unknown>>, key: string) => string | undefined;
+
+/** Throws JsonLoss for a Map, Set or BigInt, whose contents no schema can restore. */
+export function stringifyForSchema(value: unknown): string {
+  return stringify(value, lostContents, 'convert it, such as to an array or a string');
 }
 
-/** `converted` is the result of the part's `toJSON` method, if it has one. */
-function describeLoss(part: unknown, converted: unknown): string | undefined {
+/** Throws JsonLoss for any part that has another type after a round trip, such as a Date. */
+export function stringifyPlain(value: unknown): string {
+  return stringify(value, changedType, 'convert it, or pass the option value or codec');
+}
+
+function stringify(value: unknown, lossOf: LossOf, advice: string): string {
+  const ancestors: { readonly key: string; readonly object: object }[] = [];
+  return JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
+    while (ancestors.length > 0 && ancestors.at(-1)?.object !== this) ancestors.pop();
+    const type = lossOf(converted, this, key);
+    if (type !== undefined) {
+      const path = [...ancestors.map((ancestor) => ancestor.key), key].slice(1).join('.');
+      throw new JsonLoss(`JSON does not preserve the ${type}${path === '' ? '' : ` at ${path}`}: ${advice}`);
+    }
+    if (typeof converted === 'object' && converted !== null) ancestors.push({ key, object: converted });
+    return converted;
+  });
+}
+
+function lostContents(converted: unknown): string | undefined {
+  if (typeof converted === 'bigint') return 'BigInt';
+  if (typeof converted !== 'object') return undefined;
+  if (types.isMap(converted)) return 'Map';
+  return types.isSet(converted) ? 'Set' : undefined;
+}
+
+function changedType(converted: unknown, holder: Readonly<Record<string, unknown>>, key: string): string | undefined {
+  const part = holder[key];
+  // An omitted property is read as undefined, but an element of an array becomes null.
+  if (part === undefined) return Array.isArray(holder) ? 'undefined' : undefined;
   if (part === null || typeof part === 'string' || typeof part === 'boolean') return undefined;
   if (typeof part === 'number') return Number.isFinite(part) ? undefined : String(part);
-  if (typeof part !== 'object') return typeof part;
+  if (typeof part !== 'object') return typeof part === 'bigint' ? 'BigInt' : typeof part;
   // Names are compared, because an object from a `vm` context, as under Jest, has another `Object.prototype`.
   const name = Reflect.getPrototypeOf(part)?.constructor?.name ?? 'Object';
   return part === converted && (name === 'Object' || name === 'Array') ? undefined : name;

@@ -1,5 +1,6 @@
 import { checkMethod, wrongType } from '../core/argument-types.js';
 import type { LeaseId, Revision } from '../core/ids.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -11,7 +12,7 @@ import type { Kv, LeaseOptions, ListOptions, ReadOptions, ScanOptions, UpdateRes
 import type { StandardSchema } from './standard-schema.js';
 import type { PutOptions } from './txn.js';
 import { type Codec, orInvalid, TypedValues } from './typed-values.js';
-import type { OpenWatch, Watch, WatchBatch, WatchOptions } from './watch.js';
+import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchBatch, type WatchOptions } from './watch.js';
 
 /** Converts between a typed key and the text that follows the prefix of a keyspace. */
 export interface KeyCodec<Key> {
@@ -107,6 +108,10 @@ export type ReportingBatch<Key, Value> =
   | Exclude<EntryBatch<Key, Value>, { readonly kind: 'initial' }>
   | ({ readonly kind: 'initial' } & Omit<EntryReport<Key, Value>, 'more' | 'count'>);
 
+const READ_OPTIONS = { consistency: true, revision: true, invalid: true, ...CALL_OPTIONS } as const;
+const LIST_OPTIONS: NamesOf<ListOptions & Reporting> = { limit: true, keysOnly: true, sort: true, ...READ_OPTIONS };
+const SCAN_OPTIONS: NamesOf<ScanOptions & Reporting> = { pageSize: true, keysOnly: true, ...READ_OPTIONS };
+
 const text: KeyCodec<string> = { encode: (key) => key, decode: (key) => key };
 
 /**
@@ -152,7 +157,8 @@ export class Keyspace<Input, Output, Key> {
   list(options: ListOptions & Reporting): Promise<EntryReport<Key, Output>>;
   list(options?: ListOptions): Promise<EntryList<Key, Output>>;
   async list(options: ListOptions & Partial<Reporting> = {}): Promise<EntryList<Key, Output | undefined>> {
-    this.#checkReporting(options);
+    checkOptions('keyspace.list', options, LIST_OPTIONS);
+    checkReporting(options);
     const { invalid: _, ...listOptions } = options;
     const { entries, ...rest } = await this.#kv.list({ prefix: this.#prefix }, listOptions);
     return { ...rest, ...(await (options.keysOnly ? this.#withoutValues() : this).#entries(entries, options)) };
@@ -164,7 +170,8 @@ export class Keyspace<Input, Output, Key> {
   async *scan(
     options: Omit<ScanOptions, 'keysOnly'> & Partial<Reporting> = {},
   ): AsyncGenerator<ScannedEntry<Key, Output> | Entry<Key, Output>, void, undefined> {
-    this.#checkReporting(options);
+    checkOptions('keyspace.scan', options, SCAN_OPTIONS);
+    checkReporting(options);
     const { invalid, ...scanOptions } = options;
     if ((options as ScanOptions).keysOnly) {
       throw invalidArgument('keyspace.scan does not support keysOnly: use keyspace.list or kv.scan');
@@ -174,13 +181,13 @@ export class Keyspace<Input, Output, Key> {
     }
   }
 
-  /** Validates and writes a value. Rejects with INVALID_VALUE, without sending anything, if the value is invalid. */
+  /** Writes a value. Rejects with INVALID_VALUE, without sending anything, if it is invalid or could not be read back. */
   async put(key: Key, value: Input, options: Omit<PutOptions, 'prevKv'> & CallOptions = {}): Promise<PutResult> {
-    return this.#kv.put(this.#path(key), await this.#encode(value), options);
+    return this.#kv.put(this.#path(key), await this.#values.encode(value), options);
   }
 
   /** Deletes a key. A missing key is not an error. */
-  delete(key: Key, options: CallOptions = {}): Promise<DeleteResult> {
+  async delete(key: Key, options: CallOptions = {}): Promise<DeleteResult> {
     return this.#kv.delete(this.#path(key), options);
   }
 
@@ -194,7 +201,7 @@ export class Keyspace<Input, Output, Key> {
     next: Input,
     options: LeaseOptions & CallOptions = {},
   ): Promise<EntrySwapResult<Key, Output>> {
-    const result = await this.#kv.compareAndSwap(this.#path(key), expected, await this.#encode(next), options);
+    const result = await this.#kv.compareAndSwap(this.#path(key), expected, await this.#values.encode(next), options);
     if (result.ok) return result;
     const { revision, current } = result;
     return { ok: false, revision, current: current === null ? null : await this.#entry(current) };
@@ -211,7 +218,7 @@ export class Keyspace<Input, Output, Key> {
     let next: Input | undefined;
     const changeBytes = async (current: KeyValue | null): Promise<Bytes | undefined> => {
       next = await change(current === null ? null : await this.#entry(current));
-      return next === undefined ? undefined : this.#encode(next);
+      return next === undefined ? undefined : this.#values.encode(next);
     };
     const result = await this.#kv.update(this.#path(key), changeBytes, options);
     return { ...result, value: next };
@@ -224,7 +231,8 @@ export class Keyspace<Input, Output, Key> {
   watch(options: WatchOptions & Reporting): AsyncIterableIterator<ReportingBatch<Key, Output>>;
   watch(options?: WatchOptions): AsyncIterableIterator<EntryBatch<Key, Output>>;
   watch(options: WatchOptions & Partial<Reporting> = {}): AsyncIterableIterator<EntryBatch<Key, Output>> {
-    this.#checkReporting(options);
+    checkOptions('keyspace.watch', options, { ...WATCH_OPTIONS, invalid: true });
+    checkReporting(options);
     const watch = this.#watch({ prefix: this.#prefix }, options);
     return closableIterator(this.#batches(watch, options), () => watch.close());
   }
@@ -274,28 +282,11 @@ export class Keyspace<Input, Output, Key> {
     return new Keyspace<Input, undefined, Key>(this.#kv, this.#watch, this.#prefix, { value, codec, key: this.#keys });
   }
 
-  /** An unreadable value is still written by default, because its readers may use another schema. */
-  #encode(value: Input): Promise<Bytes> {
-    return this.#values.encode(value, ({ code, detail, cause }) => {
-      const error = new QuorateError(code, { detail: `keyspace ${JSON.stringify(this.#prefix)}: ${detail}`, cause });
-      throw error;
-    });
-  }
-
-  #checkReporting(options: { readonly invalid?: unknown }): void {
-    if (options === null) throw wrongType('the options must be an object', options);
-    const { invalid } = options;
-    if (invalid === undefined || invalid === 'report') return;
-    throw invalidArgument(`the option invalid must be "report", not ${JSON.stringify(invalid)}`);
-  }
-
   #path(key: Key): string {
     checkMethod('the option key of a keyspace must be { encode, decode }', this.#keys, 'encode');
     const encoded = this.#keys.encode(key);
-    if (typeof encoded !== 'string') {
-      const error = invalidArgument(`a key of a keyspace must be encoded as a string, not ${typeof encoded}`);
-      throw error;
-    }
+    if (typeof encoded !== 'string')
+      throw invalidArgument(`a key of a keyspace must be encoded as a string, not ${typeof encoded}`);
     return `${this.#prefix}${encoded}`;
   }
 
@@ -332,4 +323,9 @@ export class Keyspace<Input, Output, Key> {
     const value = await this.#values.decode(kv.value, kv.key);
     return { key, value, createRevision, modRevision, version, lease };
   }
+}
+
+function checkReporting({ invalid }: { readonly invalid?: unknown }): void {
+  if (invalid === undefined || invalid === 'report') return;
+  throw invalidArgument(`the option invalid must be "report", not ${JSON.stringify(invalid)}`);
 }

@@ -1,7 +1,7 @@
 /** Converts between stored bytes and values that a schema has validated, for keyspaces and recipes. */
-import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { Bytes } from '../wire/bytes.js';
-import { findLossInJson } from './json-loss.js';
+import { JsonLoss, stringifyForSchema, stringifyPlain } from './json-loss.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 
 /** Serializes typed values. */
@@ -12,29 +12,26 @@ export interface Codec {
 }
 
 export const json: Codec = {
-  encode: (value) => JSON.stringify(value),
+  encode: stringifyForSchema,
   decode: (bytes) => JSON.parse(new TextDecoder().decode(bytes)),
-};
-
-/** JSON has no text for undefined, so it is stored as an empty value. */
-export const jsonOrUndefined: Codec = {
-  encode: (value) => (value === undefined ? '' : json.encode(value)),
-  decode: (bytes) => (bytes.length === 0 ? undefined : json.decode(bytes)),
 };
 
 /** Rejects the values that a reader would get back with another type, because no schema converts them. */
 export const plainJson: Codec = {
   ...json,
   encode(value) {
-    const lost = value === undefined ? 'undefined' : findLossInJson(value);
-    if (lost === undefined) return json.encode(value);
-    throw new JsonLoss(
-      `JSON does not preserve the ${lost} in the value: convert it, or pass the option value or codec`,
-    );
+    if (value !== undefined) return stringifyPlain(value);
+    throw new JsonLoss('JSON does not preserve the undefined value: pass null instead');
   },
 };
 
-class JsonLoss extends Error {}
+/** Extends a JSON codec. JSON has no text for undefined, so it is stored as an empty value. */
+export function orUndefined(codec: Codec): Codec {
+  return {
+    encode: (value) => (value === undefined ? '' : codec.encode(value)),
+    decode: (bytes) => (bytes.length === 0 ? undefined : codec.decode(bytes)),
+  };
+}
 
 export function anyValue<Value>(): StandardSchema<Value, Value> {
   return { '~standard': { version: 1, vendor: 'quorate', validate: (value) => ({ value: value as Value }) } };
@@ -55,22 +52,17 @@ export class TypedValues<Input, Output> {
 
   /**
    * Validates and serializes a value. Also rejects a value that `decode` could not read back, such as a Date that JSON
-   * turns into a string. If `onUnreadable` is given, it receives that error instead.
+   * turns into a string.
    */
-  async encode(value: Input, onUnreadable?: (error: QuorateError) => void): Promise<Bytes> {
+  async encode(value: Input): Promise<Bytes> {
     await this.#checked(value, 'the value to write');
     const encoded = orInvalid('the codec cannot encode the value', () => this.#codec.encode(value));
     if (typeof encoded !== 'string' && !(encoded instanceof Uint8Array)) {
       const detail = `the codec must return a string or a Uint8Array, not ${typeof encoded}`;
       throw new QuorateError('INVALID_VALUE', { detail });
     }
-    try {
-      // The codec gets a copy, because it may decode in place.
-      await this.#read(Buffer.from(encoded), UNREADABLE, `${UNREADABLE}: the codec cannot decode it`);
-    } catch (error) {
-      if (onUnreadable === undefined || !isQuorateError(error)) throw error;
-      onUnreadable(error);
-    }
+    // The codec gets a copy, because it may decode in place.
+    await this.#read(Buffer.from(encoded), UNREADABLE, `${UNREADABLE}: the codec cannot decode it`);
     return encoded;
   }
 

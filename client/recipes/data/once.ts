@@ -4,10 +4,19 @@ import { ownCopy } from '#common/own-copy.js';
 import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
-import { anyValue, checkSchema, type Codec, jsonOrUndefined, TypedValues } from '../../api/typed-values.js';
+import {
+  anyValue,
+  checkSchema,
+  type Codec,
+  json,
+  orUndefined,
+  plainJson,
+  TypedValues,
+} from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { type TimeLeft, timeLeft, waitAtMost } from '../../calls/waiting.js';
-import { findLossInJson } from '../../api/json-loss.js';
+import { checkMethod } from '../../core/argument-types.js';
+import { checkTtl } from '../../core/durations.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
@@ -21,19 +30,19 @@ import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js
 import { runHeld, type RunnerDeps } from '../runtime/runner.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { isLoss } from '../runtime/under-lease.js';
-import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { throwWithTimeoutReason } from '../locks/timeout-reason.js';
 import type { Mutex } from '../locks/mutex.js';
 import { type RunDeps, runUnder } from '../locks/run-under.js';
+import { OnceRecord } from './once-record.js';
 import type { OnceResults } from './once-results.js';
 import { storeThroughOutage } from './once-store.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
 export interface OnceOptions<Result, Output = Result> extends CallOptions, OutageOptions, ProgressOptions {
-  /** How long the result is kept, in milliseconds. After that, the function can run again. Default: forever. */
+  /** How long the result is kept, in milliseconds (at least 1,000). After that, the function can run again. Default: forever. */
   readonly ttl?: number;
-  /** How long a runner that died blocks the next caller, in milliseconds. Default: 10,000. */
+  /** How long a runner that died blocks the next caller, in milliseconds (at least 1,000). Default: 10,000. */
   readonly lockTtl?: number;
   /** How many milliseconds the function keeps its lock after its `stopSignal` has aborted. Default: Infinity. */
   readonly stopTimeout?: number;
@@ -72,13 +81,12 @@ interface RunSteps<Result> {
   readonly run: OnceFunction<Result>;
   readonly read: (limits: CallOptions) => Promise<KeyValue | null>;
   readonly acquire: (timeout: number) => Promise<Grant>;
-  readonly encode: (result: Result) => Promise<string | Uint8Array>;
+  readonly record: OnceRecord<Result>;
 }
 
 /** The state of a call, which it also needs after an error. */
-interface Progress<Result> {
+interface Progress {
   stored: KeyValue['value'] | undefined;
-  returned?: Result;
   /** Resolves when the client has stored the result or given up. It can outlast the call. */
   recording?: Promise<void>;
 }
@@ -91,12 +99,16 @@ export async function runOnce<Result>(
 ): Promise<Result> {
   checkOptions('client.once', options, ONCE_OPTIONS);
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
-  const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal, stopTimeout } = options;
+  const { value: schema = anyValue<Result>(), lockTtl, signal, stopTimeout } = options;
+  const { codec = orUndefined(options.value === undefined ? plainJson : json) } = options;
   checkProgressTimeout(options.progressTimeout);
   checkSchema('value', schema);
+  for (const method of ['encode', 'decode']) checkMethod('codec must be { encode, decode }', codec, method);
   const ttl = ttlOf(options);
+  if (ttl !== undefined) checkTtl('ttl', ttl);
+  if (lockTtl !== undefined) checkTtl('lockTtl', lockTtl);
   const outageGrace = outageGraceOf(options);
-  const values = new TypedValues(schema, codec);
+  const record = new OnceRecord(key, new TypedValues(schema, codec));
   const left = timeLeft(deps.clock, options);
   const read = (limits: CallOptions): Promise<KeyValue | null> =>
     withRetries(deps, limits, (attempt) => deps.kv.get(key, attempt));
@@ -110,15 +122,14 @@ export async function runOnce<Result>(
       return entry;
     }),
   );
-  const progress: Progress<Result> = { stored: (await firstRead.catch(throwWithTimeoutReason))?.value };
+  const progress: Progress = { stored: (await firstRead.catch(throwWithTimeoutReason))?.value };
   const work = `the function of ${JSON.stringify(key)}`;
   const lockOptions = {
     ...(lockTtl !== undefined && { ttl: lockTtl }),
     ...(outageGrace !== undefined && { outageGrace }),
   };
   const acquire = (timeout: number): Promise<Grant> => mutex.acquire({ ...lockOptions, timeout });
-  const encode = (result: Result): Promise<string | Uint8Array> => values.encode(result);
-  const steps = { key, work, ttl, progressTimeout: options.progressTimeout, run, read, acquire, encode };
+  const steps = { key, work, ttl, progressTimeout: options.progressTimeout, run, read, acquire, record };
   const body = (grant: Grant): Promise<void> => runAndStore(deps, grant, steps, progress);
   try {
     const acquiring = {
@@ -146,17 +157,15 @@ export async function runOnce<Result>(
     if (progress.stored === undefined) throw error;
   }
   assert(progress.stored !== undefined, 'a run has stored its result');
-  // This check follows the write, so that its error does not make the next call run the function again.
-  if (options.value === undefined && options.codec === undefined) checkJson(key, progress.returned);
-  return values.decode(progress.stored, key);
+  return record.decode(progress.stored);
 }
 
 /** Runs the function under `grant` and stores its result, unless the key has one. */
 async function runAndStore<Result>(
   deps: RecipeDeps & RunnerDeps,
   grant: Grant,
-  { key, work, ttl, progressTimeout, run, read, acquire, encode }: RunSteps<Result>,
-  progress: Progress<Result>,
+  { key, work, ttl, progressTimeout, run, read, acquire, record }: RunSteps<Result>,
+  progress: Progress,
 ): Promise<void> {
   const { ownCallbacks } = deps.tasks;
   progress.stored = grant.entry(key)?.value;
@@ -172,8 +181,7 @@ async function runAndStore<Result>(
     runWithProgressTimeout(deps, grant, limit, () => run(grant)),
   );
   if (ended.fate !== 'done') throw ended.error;
-  progress.returned = ended.result;
-  const result = bufferFrom(await encode(progress.returned));
+  const result = await record.encode(ended.result);
   const guarded = deps.txn().require(grant).if(cmp(key).absent());
   const store = guarded.then(put(key, result, { ttl }), release).else(get(key));
   const isOwner = grant.state === 'held' || grant.state === 'jeopardy';
@@ -209,14 +217,6 @@ function retryableReleaseOp(grant: Grant, timeout: number): Op<undefined> {
     endTxn: (outcome) => grant.endTxn(outcome === 'unknown' ? 'notReleased' : outcome, { timeout }),
   };
   return op;
-}
-
-/** Reports a result that callers would not receive with the type that the function declares. */
-function checkJson(key: string, result: unknown): void {
-  const lost = findLossInJson(result);
-  if (lost === undefined) return;
-  const detail = `JSON does not preserve the ${lost} in the result of ${key}: pass the option value or codec`;
-  throw new QuorateError('INVALID_VALUE', { detail, outcome: 'unknown' });
 }
 
 /** Acquires the lock, but first waits for this client's earlier function of the key, if that has outlived an outage. */

@@ -77,10 +77,10 @@ export class Transaction {
 
   /** Writes a key when the transaction commits. */
   put(key: Bytes, value: Bytes, options: Omit<PutOptions, 'prevKv'> = {}): void {
+    checkOptions('tx.put', options, PUT_OPTIONS);
     const id = this.#idOf(key, this.#writes);
     checkBytes('value', value);
     const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
-    checkOptions('put', options, PUT_OPTIONS);
     this.#writes.set(id, { op: put(key, value, options), entry });
   }
 

@@ -119,7 +119,6 @@ export class Queue<Input, Output = Input> {
 
   readonly #store: QueueStore;
   readonly #values: TypedValues<Input, Output>;
-  #hasConsumer = false;
   readonly #maxDepth: number;
 
   /** @internal */
@@ -188,7 +187,6 @@ export class Queue<Input, Output = Input> {
     const { jobTimeout = Infinity, progressTimeout, schemaTimeout = 0 } = options;
     checkMs('jobTimeout', jobTimeout);
     checkInteger('schemaTimeout', schemaTimeout, 0);
-    this.#hasConsumer = true;
     const store = this.#store;
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
     const limits = { jobTimeout, progressTimeout };
@@ -235,6 +233,7 @@ export class Queue<Input, Output = Input> {
   /** Puts a dead letter at the end of the queue, with all its attempts restored. Returns false if there is none. */
   async retryDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     const store = this.#store;
+    checkOptions('queue.retryDeadLetter', options, CALL_OPTIONS);
     return this.#replaceDeadLetter(id, options, ({ payload }) => [
       store.move({ id, failures: 0, losses: 0, payload }, BACK),
     ]);
@@ -242,6 +241,7 @@ export class Queue<Input, Output = Input> {
 
   /** Deletes a dead letter, which frees its ID. Returns false if there is none. */
   async deleteDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkOptions('queue.deleteDeadLetter', options, CALL_OPTIONS);
     return this.#replaceDeadLetter(id, options, () => this.#forget(id));
   }
 
@@ -305,7 +305,6 @@ export class Queue<Input, Output = Input> {
     opsOf: (job: StoredJob) => readonly Op<unknown>[],
   ): Promise<boolean> {
     checkName('the ID of a job', id);
-    checkOptions('a change of a dead letter', options, CALL_OPTIONS);
     const { deps, keys } = this.#store;
     const left = timeLeft(deps.clock, { signal: options.signal, timeout: options.timeout ?? deps.timeoutMs });
     const [kv] = (await deps.kv.list({ prefix: `${keys.dead}${id}/` }, { ...left(), limit: 1 })).entries;
@@ -324,11 +323,7 @@ export class Queue<Input, Output = Input> {
     checkBoolean('rerun', rerun);
     if (rerun && (options.id === undefined || delay > 0))
       throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
-    // Other consumers may read the job with another schema or codec.
-    const warn = (error: QuorateError): void => {
-      throw error;
-    };
-    const payload = bufferFrom(await this.#values.encode(job, this.#hasConsumer ? undefined : warn));
+    const payload = bufferFrom(await this.#values.encode(job));
     if (payload.length > PAYLOAD_BYTES_MAX) {
       const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
       throw new QuorateError('REQUEST_TOO_LARGE', { detail });
@@ -356,6 +351,7 @@ export class Queue<Input, Output = Input> {
 export function withDefaultSchema<Input, Output>(
   options: Partial<QueueOptions<Input, Output>>,
 ): QueueOptions<Input, Output> {
+  checkOptions('client.queue', options, QUEUE_OPTIONS);
   const isOmitted =
     isRecord(options) &&
     !('value' in options || '~standard' in options) &&

@@ -2,6 +2,7 @@
 import { createDeferred } from '#common/deferred.js';
 import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from '#common/recipes/registry.js';
 import { cmp, del, put } from '../../api/txn.js';
+import { stringifyForSchema } from '../../api/json-loss.js';
 import { orInvalid } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -10,7 +11,7 @@ import { revision } from '../../core/ids.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf, usableOptions } from '../../core/option-names.js';
 import type { OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
@@ -135,7 +136,7 @@ export class Registration implements AsyncDisposable {
 
   /** Removes the instance. Idempotent, and never rejects: during an outage, the instance expires with its lease. */
   close(): Promise<void> {
-    checkOptions('registration.close', arguments[0], {});
+    usableOptions(this.#deps.logger, 'registration.close', arguments[0], {});
     this.#ending.abort(new QuorateError('CLOSED', { detail: `${this.#name} is closed` }));
     return this.#running;
   }
@@ -270,7 +271,7 @@ export class Registration implements AsyncDisposable {
 
 /** Returns `metadata` as observers will see it. */
 function copyMetadata(address: string, metadata: unknown): unknown {
-  const text = orInvalid('metadata cannot be written as JSON', () => JSON.stringify(metadata) ?? '');
+  const text = orInvalid('metadata cannot be written as JSON', () => stringifyForSchema(metadata) ?? '');
   if (!text.startsWith('{')) throw invalid('metadata must be an object', metadata);
   const bytes = Buffer.byteLength(address + text);
   if (bytes > RECORD_BYTES_MAX)
