@@ -31,7 +31,8 @@ export async function extendLock(
 }
 
 /**
- * Releases an expiring lock. Any process can call it. One name of a `multiLock` releases all its names.
+ * Releases an expiring lock. Any process can call it. One name of a `multiLock` releases all its names. Inside the `run`
+ * callback of that lock, it acts like `lock.release`. Elsewhere, the lock's handle becomes `lost`.
  *
  * @returns False if `owner` does not hold the lock, or holds it without a `duration`.
  * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, or UNSUPPORTED on etcd.

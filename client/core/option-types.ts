@@ -78,6 +78,7 @@ export const OPTION_TYPES = {
     'timeLimit',
     'timeout',
     'ttl',
+    'weight',
     'window',
   ]),
   ...typed(BOOLEAN, [

@@ -31,14 +31,21 @@ import { isTimeout } from './timeout-reason.js';
 
 /** A call fails after this many grants that had expired before the client could use them. */
 const LATE_GRANTS_MAX = 3;
+/** The longest duration of a request that waits. The cluster can grant the lock to a waiter that has just died. */
+const WAITER_DURATION_MS_MAX = 10_000;
+
+interface Withdrawal {
+  readonly id: string;
+  readonly flags: ReleaseFlags | undefined;
+}
 
 export class ExpiringAcquire {
   readonly #deps: LockDeps;
   readonly #call: AcquireCall;
   readonly #owner: string;
   readonly #durationMs: number;
-  /** The ID of an earlier request of this call, which the cluster may still have. */
-  #abandoned: string | undefined;
+  /** An earlier request of this call, which the cluster may still have. */
+  #abandoned: Withdrawal | undefined;
 
   constructor(deps: LockDeps, call: AcquireCall, expiry: { readonly owner: string; readonly durationMs: number }) {
     this.#deps = deps;
@@ -58,37 +65,55 @@ export class ExpiringAcquire {
   }
 
   async #acquire(terms: LeaseTerms): Promise<Grant | null> {
-    const deps = this.#deps;
-    const { mayWait, spec } = this.#call;
     for (let count = 0; count < LATE_GRANTS_MAX; count += 1) {
-      const grant = await (mayWait
-        ? underSharedLease(deps, { terms, nameCount: spec.names.length, ...this.#left() }, (use) => this.#attempt(use))
-        : retryLoop(deps, { retryIf: isLoss, ...this.#left() }, () => this.#attempt(undefined)));
+      const grant = await this.#request(terms);
       if (grant !== 'late') return grant;
-      spec.turn?.rejoin();
+      this.#call.spec.turn?.rejoin();
     }
     const detail = `the duration of ${this.#durationMs} ms had passed ${LATE_GRANTS_MAX} times when the grant arrived`;
     throw new QuorateError('GRANT_LOST', { detail, outcome: 'notApplied' });
   }
 
-  async #attempt(leaseUse: LeaseUse | undefined): Promise<Grant | null | 'late'> {
+  /** A free lock gets its whole duration at once. A waiter gets a short one, and extends the lock after its grant. */
+  async #request(terms: LeaseTerms): Promise<Grant | null | 'late'> {
+    const call = this.#call;
+    const { spec } = call;
+    if (!call.mayWait) return this.#try(call);
+    if (this.#durationMs > WAITER_DURATION_MS_MAX) {
+      // The call keeps its turn, so that the client's later requests cannot enter the queue first.
+      const turn = spec.turn && { ...spec.turn, pass: (): void => undefined };
+      const grant = await this.#try({ ...call, mayWait: false, spec: { ...spec, ...(turn && { turn }) } });
+      if (grant !== null) return grant;
+    }
+    const durationMs = Math.min(this.#durationMs, WAITER_DURATION_MS_MAX);
+    const waiting = { ...call, spec: { ...spec, expiry: { owner: this.#owner, durationMs } } };
+    return underSharedLease(this.#deps, { terms, nameCount: spec.names.length, ...this.#left() }, (use) =>
+      this.#attempt(waiting, durationMs, use),
+    );
+  }
+
+  #try(call: AcquireCall): Promise<Grant | null | 'late'> {
+    return retryLoop(this.#deps, { retryIf: isLoss, ...this.#left() }, () => this.#attempt(call, this.#durationMs));
+  }
+
+  async #attempt(call: AcquireCall, durationMs: number, leaseUse?: LeaseUse): Promise<Grant | null | 'late'> {
     const deps = this.#deps;
-    const attempt = newAttempt(deps, this.#call);
+    const attempt = newAttempt(deps, call);
     const use = leaseUse && new LockLeaseUse(leaseUse, attempt.id);
-    const requested = deps.ownedLocks.follow(attempt.spec.names, this.#owner, this.#durationMs);
+    const requested = deps.ownedLocks.follow(attempt.spec.names, this.#owner, durationMs);
     try {
-      if (this.#abandoned !== undefined) await this.#release(this.#abandoned, this.#left());
+      if (this.#abandoned !== undefined) await this.#withdraw(this.#abandoned, this.#left());
       this.#abandoned = undefined;
       const send = (signal: AbortSignal): Promise<Granted | undefined> => queued(deps, attempt, use?.lease, signal);
       const granted = await (use === undefined ? send(attempt.signal) : underLease(use.lease, attempt.signal, send));
       const grant = granted === undefined ? null : await this.#take(attempt, granted, requested);
-      if (grant === 'late') this.#abandon(attempt, use, undefined);
+      if (grant === 'late') this.#abandon(attempt, use);
       else use?.end(true);
       return grant;
     } catch (error) {
       if (isTimeout(error)) use?.lease.locks.endWait(attempt.id, 'timedOut');
       if (isQuorateError(error, 'LEASE_NOT_FOUND')) use?.end(false);
-      else if (attempt.mayExist) this.#abandon(attempt, use, withdrawalOf(attempt, error));
+      else if (attempt.mayExist) this.#abandon(attempt, use, error);
       else use?.end(true);
       this.#call.spec.turn?.rejoin();
       if (!isQuorateError(error, 'LEASE_NOT_FOUND') && !isQuorateError(error, 'LEASE_LOST')) throw error;
@@ -115,15 +140,17 @@ export class ExpiringAcquire {
         : await readValues(deps, keys, this.#left());
     // The client knows only that the duration has started after its request. An extension gives it a recent start.
     const isStale = hasWaited || remainingMsOf(deps.clock, requested.validity) < this.#durationMs / 2;
-    const isHeld = !isStale || (await this.#restart(token, requested));
+    const isShort = spec.expiry?.durationMs !== this.#durationMs;
+    const isHeld = !(isStale || isShort) || (await this.#restart(token, requested));
     if (!isHeld || remainingMsOf(deps.clock, requested.validity) === 0) return 'late';
     attempt.checkToken(token);
     const { names } = spec;
     const duration = new LockDuration(deps, requested.validity);
-    deps.ownedLocks.add(this.#owner, { names, token, duration });
     const held = { deps, names, attempt: attempt.id, token, slots, change, values, tracer, owner: this.#owner };
     const delay = { lockDelay: options.lockDelay ?? 0, startsLater: STARTS_LATER in options };
-    return new ExpiringGrant({ ...held, ...delay }, duration);
+    const grant = new ExpiringGrant({ ...held, ...delay }, duration);
+    deps.ownedLocks.add(this.#owner, { names, grant, duration });
+    return grant;
   }
 
   /** Restarts the duration. Returns false if the holder with `token` no longer has the lock. */
@@ -137,18 +164,18 @@ export class ExpiringAcquire {
   }
 
   /**
-   * Releases a request in the background, through an outage of any length. After a permanent error, the lease is retired,
+   * Withdraws a request in the background, through an outage of any length. After a permanent error, the lease is retired,
    * which removes a request that still waits.
    */
-  #abandon({ id }: Attempt, use: LeaseUse | undefined, flags: ReleaseFlags | undefined): void {
-    this.#abandoned = id;
-    this.#release(id, {}, flags).then(
+  #abandon(attempt: Attempt, use: LeaseUse | undefined, error?: unknown): void {
+    this.#abandoned = { id: attempt.id, flags: withdrawalOf(attempt, error) };
+    this.#withdraw(this.#abandoned, {}).then(
       () => use?.end(true),
       () => use?.end(false),
     );
   }
 
-  #release(id: string, options: CallOptions, flags?: ReleaseFlags): Promise<boolean> {
+  #withdraw({ id, flags }: Withdrawal, options: CallOptions): Promise<boolean> {
     return withRetries(this.#deps, { ...options, retryIf: isUnavailableOrBusy }, (own) =>
       this.#deps.caller.call(grantRelease(id, '', flags), own),
     );
@@ -156,6 +183,6 @@ export class ExpiringAcquire {
 
   #left(): { readonly timeout: number; readonly signal: AbortSignal } {
     const { deadlineAt, signal } = this.#call;
-    return { timeout: deadlineAt - this.#deps.clock.now(), signal };
+    return { timeout: Math.max(1, deadlineAt - this.#deps.clock.now()), signal };
   }
 }

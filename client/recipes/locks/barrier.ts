@@ -8,10 +8,11 @@ import { assert } from '#common/assert.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
+import { checkTtl } from '../../core/durations.js';
 import type { Revision } from '../../core/ids.js';
 import { describeWaits, type FailureSource } from '../../calls/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, usableOptions } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { cleanUp } from '../runtime/cleanup.js';
@@ -26,7 +27,7 @@ import { checkStringName } from '../runtime/arguments.js';
 export interface EnterOptions {
   /** The number of participants to wait for. All participants must pass the same number. */
   readonly count: number;
-  /** The TTL of the participant's lease in milliseconds: a dead participant counts for this long. Default: 10,000. */
+  /** The TTL of the participant's lease in ms, at least 1,000: a dead participant counts for this long. Default: 10,000. */
   readonly ttl?: number;
   /** How long to wait for the other participants, in milliseconds. Default: Infinity. */
   readonly timeout?: number;
@@ -59,9 +60,9 @@ export class Presence implements AsyncDisposable {
    * DEADLINE_EXCEEDED or CANCELED, call it again to resume waiting.
    */
   async leave(options: CallOptions = {}): Promise<void> {
-    checkOptions('presence.leave', options, CALL_OPTIONS);
+    const usable = usableOptions(this.#deps.logger, 'presence.leave', options, CALL_OPTIONS);
     if (this.#hasLeft) return;
-    await this.#leave(options);
+    await this.#leave(usable);
     this.#hasLeft = true;
   }
 
@@ -105,6 +106,7 @@ export class Barrier {
     checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
     checkInteger('count', options?.count, 1);
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
+    checkTtl('ttl', ttl);
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
     const own = `${this.#members}${randomId(this.#deps.random, 2)}`;
     return underSharedLease(

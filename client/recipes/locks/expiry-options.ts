@@ -12,9 +12,9 @@ export interface ExpiryOptions {
    */
   readonly duration?: number;
   /**
-   * With `duration`: the ID with which any process can call `extendLock` and `releaseLock`, at most 128 characters. It is
-   * no secret. While an owner holds or awaits the lock, its `tryAcquire` returns null and its `acquire` rejects with
-   * GRANT_OWNED. Default: a random ID, which is the `owner` of the grant.
+   * The ID with which any process can call `extendLock`, `releaseLock` and `attach`, at most 128 characters. It needs
+   * `duration`, and is no secret. While an owner holds or awaits the lock, its `tryAcquire` returns null and its `acquire`
+   * rejects with GRANT_OWNED. Default: a random ID, which is the `owner` of the grant.
    */
   readonly owner?: string;
 }
@@ -22,15 +22,13 @@ export interface ExpiryOptions {
 /** The options that only a renewed lock can honor. */
 const LEASE_OPTIONS = ['ttl', 'lease', 'outageGrace', 'releaseOnDisconnect'] as const;
 
-/** Returns whether `options` request an expiring lock. A `duration` of null only causes a warning. */
-export function hasDuration(options: ExpiryOptions | null): boolean {
-  return options?.duration !== undefined && options.duration !== null;
-}
-
-/** Returns `options` without `owner`, which has no effect without `duration`. */
-export function withoutOwner<Options extends ExpiryOptions>({ owner, ...others }: Options): Omit<Options, 'owner'> {
-  if (owner !== undefined) throw invalidArgument('"owner" has no effect on the mutex without "duration"');
-  return others;
+/** Returns whether `options` request an expiring lock. Throws INVALID_ARGUMENT for an `owner` without a `duration`. */
+export function isExpiring({ duration, owner }: ExpiryOptions): boolean {
+  if (duration === undefined && owner !== undefined)
+    throw invalidArgument(
+      '"owner" needs "duration": add it for an expiring lock, or describe the holder in "metadata"',
+    );
+  return duration !== undefined;
 }
 
 /** Throws INVALID_ARGUMENT for an option that contradicts `duration`. */

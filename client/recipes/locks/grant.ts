@@ -11,7 +11,7 @@ import { nextSerial, originOf, withOrigin } from '../../core/error-origin.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { defineHolder } from '../../core/holder.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, usableOptions } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { findStaleClaim, reportStaleClaim, type StaleClaim } from '../../core/stale-claim.js';
@@ -107,7 +107,7 @@ export class Grant implements AsyncDisposable {
   #loss: QuorateError | undefined;
   readonly #ended = new LazyAbortController();
   readonly #stopping = new LazyAbortController();
-  #onOver: (() => void) | undefined;
+  #onOver: (() => void)[] | undefined;
   #onLoss: (() => void) | undefined;
   /** Returns whether the lease proves that the lock was held when its release or transaction began. */
   #isProved: (() => boolean) | undefined;
@@ -228,8 +228,7 @@ export class Grant implements AsyncDisposable {
    * rejects, the client keeps retrying the release in the background while the lease lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
-    checkOptions('grant.release', options, CALL_OPTIONS);
-    return this.#startRelease('', options);
+    return this.#startRelease('', usableOptions(this.#args.deps.logger, 'grant.release', options, CALL_OPTIONS));
   }
 
   /**
@@ -276,11 +275,11 @@ export class Grant implements AsyncDisposable {
   }
 
   /**
-   * @internal Sets a callback that runs once, when the lock, permit or leadership is lost or its release begins.
-   * It replaces the SDK's own callback, so applications listen to `signal` and await `release`.
+   * @internal Adds a callback that runs once, when the lock, permit or leadership is lost or its release begins.
+   * Applications listen to `signal` and await `release`.
    */
   whenOver(callback: () => void): void {
-    if (this.#isHeld) this.#onOver = callback;
+    if (this.#isHeld) (this.#onOver ??= []).push(callback);
     else callback();
   }
 
@@ -394,7 +393,6 @@ export class Grant implements AsyncDisposable {
    * waiter, it rejects with GRANT_NOT_FOUND and changes nothing.
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
-    checkOptions('term.resign', options, { to: true, ...CALL_OPTIONS });
     return this.#startRelease(to, options);
   }
 
@@ -607,8 +605,9 @@ export class Grant implements AsyncDisposable {
   }
 
   #reportOver(): void {
-    this.#onOver?.();
+    const callbacks = this.#onOver;
     this.#onOver = undefined;
+    if (callbacks !== undefined) for (const callback of callbacks) callback();
   }
 
   #abortSignals(loss: QuorateError, isLogged: boolean): void {

@@ -1,74 +1,88 @@
-/** Queues the acquire calls of one mutex object in call order, for `keepFor` with `waitForOwnLocks`. */
+/** Queues the acquire calls of a mutex object with `keepFor` in call order. A waiter in the cluster would end the caching. */
 import { createDeferred } from '#common/deferred.js';
 import { BLOCKED_MS } from '#common/work-outcomes.js';
-import { KeyedQueue } from '../../calls/keyed-queue.js';
+import { withTimeout } from '../../calls/waiting.js';
+import { leaseTermsOf } from '../../core/lease-terms.js';
 import { checkMs } from '../../core/numbers.js';
-import { isQuorateError } from '../../core/quorate-error.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { AcquireOptions, GrantDeps } from './acquire.js';
 import type { Grant } from './grant.js';
 import { isTimeout, queueTimeout } from './timeout-reason.js';
 
 /** The maximum number of queued calls per mutex object. */
 const WAITING_MAX = 65_536;
-const QUEUE_KEY = '';
 
 export class LocalAcquireQueue {
   readonly #deps: GrantDeps;
-  readonly #queue: KeyedQueue;
-  #calls = 0;
+  /** The functions that start the waiting calls. */
+  readonly #waiting = new Set<() => void>();
+  #isBusy = false;
   #holder: Grant | null = null;
   /** The calls that have timed out behind the current holder. */
   #timeouts: { readonly since: number; count: number } | undefined;
 
   constructor(deps: GrantDeps) {
     this.#deps = deps;
-    this.#queue = new KeyedQueue(deps.clock, WAITING_MAX);
   }
 
   /** True while a call holds the lock or waits for it. */
   get isBusy(): boolean {
-    return this.#calls > 0;
+    return this.#isBusy;
   }
 
   /** Calls `acquire` once the previous call's lock is released or lost. The timeout covers that wait and `acquire`. */
-  take<Result extends Grant | null>(
+  async take<Result extends Grant | null>(
     acquire: (options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result> {
-    const { timeout = Infinity, signal } = options;
-    checkMs('timeout', timeout);
-    const deadlineAt = this.#deps.clock.now() + timeout;
-    const { promise, resolve, reject } = createDeferred<Result>();
-    const end = (): void => {
-      this.#calls -= 1;
-      this.#reportWaiters();
-    };
-    const hold = async (): Promise<void> => {
-      const grant = await acquire({ ...options, timeout: Math.max(1, deadlineAt - this.#deps.clock.now()) });
+    const own = this.#isBusy ? await this.#waitForTurn(options) : options;
+    this.#isBusy = true;
+    try {
+      const grant = await acquire(own);
       this.#holder = grant;
       this.#reportWaiters();
-      resolve(grant);
-      if (grant === null) return end();
-      await new Promise<void>((over) =>
-        grant.whenOver(() => {
-          this.#holder = null;
-          this.#timeouts = undefined;
-          end();
-          over();
-        }),
-      );
-    };
-    this.#calls += 1;
-    const enqueue = (either: AbortSignal): Promise<void> =>
-      this.#queue.run(QUEUE_KEY, hold, { timeout, signal: either });
-    this.#deps.tasks.untilClosing(signal, enqueue).catch((error: Error) => {
-      end();
-      const isQueued = isQuorateError(error, 'DEADLINE_EXCEEDED') && error.timeoutReason === undefined;
-      if (isTimeout(error)) this.#countTimeout();
-      reject(isQueued ? queueTimeout(this.#deps.state()) : error);
-    });
+      if (grant === null) this.#passTurn();
+      else grant.whenOver(() => this.#passTurn());
+      return grant;
+    } catch (error) {
+      this.#passTurn();
+      throw error;
+    }
+  }
+
+  /** Returns `options` with the remaining `timeout`. */
+  async #waitForTurn(options: AcquireOptions): Promise<AcquireOptions> {
+    const { clock, tasks } = this.#deps;
+    const { timeout = Infinity } = options;
+    checkMs('timeout', timeout);
+    // Invalid lease options must fail now, and not after the wait.
+    leaseTermsOf(options);
+    if (this.#waiting.size >= WAITING_MAX)
+      throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls can be queued` });
+    const deadlineAt = clock.now() + timeout;
+    const { promise, resolve: start } = createDeferred<void>();
+    this.#waiting.add(start);
     this.#reportWaiters();
-    return promise;
+    try {
+      await tasks.untilClosing(options.signal, (signal) => withTimeout(clock, { timeout, signal }, promise));
+    } catch (error) {
+      // The call can get its turn just as it gives up.
+      if (this.#waiting.delete(start)) this.#reportWaiters();
+      else this.#passTurn();
+      if (isTimeout(error)) this.#countTimeout();
+      throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(this.#deps.state()) : error;
+    }
+    return { ...options, timeout: Math.max(1, deadlineAt - clock.now()) };
+  }
+
+  #passTurn(): void {
+    this.#holder = null;
+    this.#timeouts = undefined;
+    const [start] = this.#waiting;
+    this.#isBusy = start !== undefined;
+    if (start === undefined) return;
+    this.#waiting.delete(start);
+    start();
   }
 
   /** The cluster detects a blocked lock by its waiters, but it has never seen those of this queue. */
@@ -84,6 +98,6 @@ export class LocalAcquireQueue {
   }
 
   #reportWaiters(): void {
-    this.#holder?.setLocalWaiter(this.#calls > 1);
+    this.#holder?.setLocalWaiter(this.#waiting.size > 0);
   }
 }

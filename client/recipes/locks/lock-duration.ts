@@ -39,8 +39,8 @@ export class LockDuration implements HeldLease {
   readonly isDisconnected = false;
   readonly lapses = 0;
   readonly lease: Lease;
-  /** Whether the lease has ended at the deadline. The cluster may have the lock for longer. */
-  hasExpired = false;
+  /** Whether the cluster has reported the end of the lock. After any other end of the lease, it may still have the lock. */
+  isGone = false;
   readonly #deps: DurationDeps;
   #validity: Validity;
   #timer: Timer | undefined;
@@ -85,6 +85,12 @@ export class LockDuration implements HeldLease {
     if (validity.now >= this.#validity.now && this.lease.state === 'held') this.#set(validity);
   }
 
+  /** Ends the lease, because the cluster no longer has the lock. Does nothing if the lease has already ended. */
+  endAsGone(cause: string): void {
+    this.isGone ||= !this.lease.signal.aborted;
+    this.lease.end(cause);
+  }
+
   #set(validity: Validity): void {
     this.#validity = validity;
     this.#timer?.cancel();
@@ -93,7 +99,6 @@ export class LockDuration implements HeldLease {
   }
 
   #expire(): void {
-    this.hasExpired ||= !this.lease.signal.aborted;
     this.lease.end(`its duration of ${this.#validity.durationMs} ms has passed`);
   }
 }

@@ -1,11 +1,12 @@
 import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
-import { describeWaits } from '../../calls/timeout-errors.js';
+import { describeTimeouts, describeWaits } from '../../calls/timeout-errors.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { trackNested } from '../runtime/nested-locks.js';
 import {
+  ACQUIRE_OPTIONS,
   acquireGrant,
   type AcquireHooks,
   type AcquireOptions,
@@ -14,22 +15,25 @@ import {
   type GrantSpec,
 } from './acquire.js';
 import { ExpiringAcquire } from './acquire-expiring.js';
-import {
-  checkNoLeaseOptions,
-  checkOwner,
-  durationOf,
-  type ExpiryOptions,
-  hasDuration,
-  withoutOwner,
-} from './expiry-options.js';
+import { attachGrant } from './attach.js';
+import { checkNoLeaseOptions, checkOwner, durationOf, type ExpiryOptions, isExpiring } from './expiry-options.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
 import { keysToRead } from './grant-values.js';
 import { CachedLock } from './cached-lock.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
+import type { ExtendLockOptions } from './owned-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 import { LocalAcquireQueue } from './local-acquire-queue.js';
-import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+import {
+  type LockCallback,
+  optionsRefusal,
+  RUN_OPTIONS,
+  type RunOptions,
+  runUnder,
+  type TryRunResult,
+  tryRunUnder,
+} from './run-under.js';
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {
@@ -42,7 +46,20 @@ export interface MutexOptions {
 }
 
 const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true };
+const EXPIRY_OPTIONS: NamesOf<ExpiryOptions> = { duration: true, owner: true };
+const LOCK_OPTIONS = { ...ACQUIRE_OPTIONS, ...EXPIRY_OPTIONS };
+const LOCK_RUN_OPTIONS = { ...RUN_OPTIONS, ...EXPIRY_OPTIONS };
 const OWNER_WORDS = 4;
+
+/**
+ * Marks the options with which `run` and `tryRun` call the public acquire methods. Such a lock ends with its callback, so
+ * only a call from inside that callback can deadlock with it.
+ */
+const HAS_CALLBACK = Symbol('has callback');
+
+function forCallback(options: AcquireOptions): AcquireOptions & { readonly [HAS_CALLBACK]: true } {
+  return { ...options, [HAS_CALLBACK]: true };
+}
 
 /**
  * A distributed exclusive lock on one name, or on several names at once. It is not reentrant. To run a callback under
@@ -57,12 +74,13 @@ const OWNER_WORDS = 4;
 export class Mutex {
   static {
     describeWaits(this, 'mutex', { acquire: 0, tryAcquire: 0, run: 1, tryRun: 1 }, (self) => self.#deps);
+    describeTimeouts(this, 'mutex', { attach: 0 }, (self) => self.#deps);
   }
 
   readonly #deps: LockDeps;
   readonly #spec: GrantSpec;
   readonly #reentrancy = new ReentrancyGuard(
-    `this Mutex object already holds the lock or waits for it: release it first, or use another object of the same name. ${WAIT_HINT}`,
+    `this Mutex object already holds the lock or waits for it through acquire(): release it first, use run(), or use another object of the same name. ${WAIT_HINT}`,
   );
   readonly #waitsForOwn: boolean;
   /** Set if concurrent calls wait inside the process. */
@@ -76,8 +94,7 @@ export class Mutex {
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
     this.#waitsForOwn = deps.waitForOwnLocks === true && target === 'mutex';
-    // A waiter in the cluster would end the caching.
-    this.#queue = this.#waitsForOwn && keepFor > 0 ? new LocalAcquireQueue(deps) : undefined;
+    this.#queue = keepFor > 0 ? new LocalAcquireQueue(deps) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
     const spec = { target, names: sorted, mode: 'exclusive' } as const;
     const cache = keepFor > 0 ? new CachedLock(deps, keepFor) : undefined;
@@ -88,18 +105,24 @@ export class Mutex {
   /**
    * Waits for the lock, even through an outage of the cluster.
    *
-   * Rejects with GRANT_OWNED inside a `run` of the same lock, or if this object already holds or awaits the lock,
-   * unless the client has `waitForOwnLocks`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease`
+   * Rejects with GRANT_OWNED inside a `run` of the same lock, or if an earlier `acquire` of this object holds or awaits
+   * the lock, unless the client has `waitForOwnLocks`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease`
    * ends, or with DEADLINE_EXCEEDED or CANCELED. For a lock that expires, see {@link ExpiryOptions}.
    */
   async acquire(options: AcquireOptions & ExpiryOptions = {}): Promise<Grant> {
-    if (hasDuration(options)) return this.#acquireExpiring(acquireGrant, options);
+    checkOptions('mutex.acquire', options, LOCK_OPTIONS);
+    if (isExpiring(options)) return this.#acquireExpiring(acquireGrant, options);
     return this.#acquireWith(acquireGrant, options);
   }
 
   /** Resolves with null instead of waiting if the lock is held or has waiters. Otherwise like {@link Mutex.acquire}. */
   async tryAcquire(options: AcquireOptions & ExpiryOptions = {}): Promise<Grant | null> {
-    if (!hasDuration(options)) return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
+    checkOptions('mutex.tryAcquire', options, LOCK_OPTIONS);
+    if (!isExpiring(options)) {
+      if (this.#queue?.isBusy !== true) return this.#acquireWith(tryGrant, options);
+      this.#assertNoSelfDeadlock();
+      return null;
+    }
     try {
       return await this.#acquireExpiring(tryGrant, options);
     } catch (error) {
@@ -109,13 +132,14 @@ export class Mutex {
   }
 
   /**
-   * Acquires the lock, runs `body`, and releases the lock when `body` has settled. An error from `body` takes
-   * precedence over a failed release. Rejects as {@link Mutex.acquire} does, or with GRANT_LOST if the lock was lost
-   * meanwhile. An error has the outcome `notApplied` only if `body` never started.
+   * Acquires the lock, runs `body`, and releases the lock when `body` has settled. Concurrent calls take turns. An error
+   * from `body` takes precedence over a failed release. Rejects as {@link Mutex.acquire} does, or with GRANT_LOST if the
+   * lock was lost meanwhile. An error has the outcome `notApplied` only if `body` never started.
    */
   run<Result>(body: LockCallback<Result>, options: RunOptions & ExpiryOptions = {}): Promise<Result> {
     return (
-      this.#refusal(options) ?? runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(own))
+      this.#refusal('mutex.run', options) ??
+      runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(forCallback(own)))
     );
   }
 
@@ -127,9 +151,25 @@ export class Mutex {
    */
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions & ExpiryOptions = {}): Promise<TryRunResult<Result>> {
     return (
-      this.#refusal(options) ??
-      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(own))
+      this.#refusal('mutex.tryRun', options) ??
+      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(forCallback(own)))
     );
+  }
+
+  /**
+   * Extends the expiring lock that `owner` holds, as `extendLock` does, and returns a handle of it. Returns null if that owner
+   * does not hold the lock. Any process can call it, to fence writes with the lock and to release it. A client that
+   * already has a valid handle gets the same object. The client's default timeout applies.
+   *
+   * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, PERMISSION_DENIED, or UNSUPPORTED on etcd.
+   * @example
+   * ```ts
+   * const lock = await client.mutex('order/42').attach({ owner: 'checkout-17', duration: 30_000 });
+   * if (lock !== null) await client.txn().require(lock).then(put('order/42/state', 'paid'), lock.releaseOp()).commit();
+   * ```
+   */
+  attach(options: ExtendLockOptions): Promise<Grant | null> {
+    return attachGrant(this.#deps, this.#spec.names, options);
   }
 
   /** @internal Acquires the lock for `once`. */
@@ -137,19 +177,26 @@ export class Mutex {
     return this.#acquireWith(acquireGrant, options, hooks);
   }
 
-  /** A cached lock needs no request. */
-  #refusal(options: RunOptions): Promise<never> | undefined {
-    return this.#cache === undefined ? this.#deps.admission.refusal(options) : undefined;
+  #refusal(method: string, options: RunOptions): Promise<never> | undefined {
+    const refusal = optionsRefusal(method, options, LOCK_RUN_OPTIONS);
+    // A cached lock needs no request.
+    return refusal ?? (this.#cache === undefined ? this.#deps.admission.refusal(options) : undefined);
+  }
+
+  #assertNoSelfDeadlock(): void {
+    if (this.#waitsForOwn) return;
+    assertNotHeld(this.#deps, this.#spec);
+    this.#reentrancy.assertFree('exclusive');
   }
 
   #acquireWith<Result extends Grant | null>(
     acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
-    options: AcquireOptions & ExpiryOptions,
+    options: AcquireOptions,
     hooks?: AcquireHooks,
   ): Promise<Result | Grant> {
     const spec: GrantSpec = { ...this.#spec, ...hooks };
     // Copy the options, because they are read again later and the caller may mutate them.
-    const copy = options?.owner === undefined ? { ...options } : { ...withoutOwner(options) };
+    const copy = { ...options };
     if (copy.read !== undefined) copy.read = keysToRead(copy.read);
     const take = async (own: AcquireOptions): Promise<Result | Grant> => {
       if (this.#cache === undefined || own.read === undefined)
@@ -166,8 +213,9 @@ export class Mutex {
         this.#queue?.take(take, copy) ?? inCallOrder(this.#deps, spec, (ordered) => acquire(this.#deps, ordered, copy));
       return this.#track(warnOfSelfDeadlock(this.#deps, spec, acquiring));
     }
-    assertNotHeld(this.#deps, spec);
-    return this.#track(this.#reentrancy.take('exclusive', () => take(copy)));
+    this.#assertNoSelfDeadlock();
+    const takeInTurn = (): Promise<Result | Grant> => this.#queue?.take(take, copy) ?? take(copy);
+    return this.#track(HAS_CALLBACK in options ? takeInTurn() : this.#reentrancy.take('exclusive', takeInTurn));
   }
 
   /** An expiring lock belongs to its owner ID, so neither this object nor an enclosing callback keeps track of it. */

@@ -2,6 +2,7 @@
  * Handles a request for a lock that its own process may hold: it is rejected, or it waits in call order. The async
  * context only suggests a self-deadlock, because a task queue or connection pool passes it on to unrelated code.
  */
+import type { AdminRpc } from '../../admin/rpc.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { warnOnce } from '../../lib/logger.js';
 import type { GrantDeps, GrantSpec } from './acquire.js';
@@ -13,6 +14,8 @@ export interface LockDeps extends GrantDeps {
   readonly order: RequestOrder;
   /** @internal */
   readonly ownedLocks: OwnedLocks;
+  /** @internal */
+  readonly admin: { readonly rpc: AdminRpc };
   /** See `ConnectOptions.waitForOwnLocks`. */
   readonly waitForOwnLocks?: boolean | undefined;
 }

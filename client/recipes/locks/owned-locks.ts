@@ -1,13 +1,16 @@
 /** Extends and releases expiring locks by their owner ID, and keeps this client's handles of those locks in step. */
 import type { LoggerDeps } from '../../lib/logger.js';
 import type { CallOptions } from '../../calls/caller.js';
+import { timeLeft } from '../../calls/waiting.js';
 import { checkObject } from '../../core/argument-types.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, usableOptions } from '../../core/option-names.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { grantExtend, grantReleaseOwned } from '../../wire/grant-wire.js';
 import type { EventDeps } from './await-event.js';
 import { checkOwner, durationOf } from './expiry-options.js';
+import type { Grant } from './grant.js';
 import { earlierOf, type LockDuration, type Validity, validityFor } from './lock-duration.js';
+import { enclosingGrants } from './run-under.js';
 
 /** Options of `releaseLock`. */
 export interface ReleaseLockOptions extends CallOptions {
@@ -23,7 +26,7 @@ export interface ExtendLockOptions extends ReleaseLockOptions {
 
 interface Handle {
   readonly names: readonly Buffer[];
-  readonly token: number;
+  readonly grant: Grant;
   readonly duration: LockDuration;
 }
 
@@ -34,14 +37,16 @@ export interface RequestedDuration {
   end(): void;
 }
 
+type OwnedLockDeps = Pick<EventDeps, 'caller' | 'clock'> & LoggerDeps & { readonly timeoutMs: number };
+
 export class OwnedLocks {
-  readonly #deps: Pick<EventDeps, 'caller' | 'clock'> & LoggerDeps;
+  readonly #deps: OwnedLockDeps;
   /** The handles that have not ended, by lock name and owner. The cluster's limit on expiring locks bounds them. */
   readonly #handles = new Map<string, Handle>();
   /** The durations of the pending calls, by lock name and owner. */
   readonly #requested = new Map<string, Set<RequestedDuration>>();
 
-  constructor(deps: Pick<EventDeps, 'caller' | 'clock'> & LoggerDeps) {
+  constructor(deps: OwnedLockDeps) {
     this.#deps = deps;
   }
 
@@ -59,9 +64,19 @@ export class OwnedLocks {
     return requested;
   }
 
+  /** Returns the handle of this client, unless it has ended. */
+  find(name: Buffer, owner: string): Handle | undefined {
+    const handle = this.#handles.get(keyOf(name, owner));
+    return handle?.duration.state === 'held' ? handle : undefined;
+  }
+
+  /** Ends an earlier handle of the same lock, which would no longer follow the client's extensions. */
   add(owner: string, handle: Handle): void {
     const keys = handle.names.map((name) => keyOf(name, owner));
-    for (const key of keys) this.#handles.set(key, handle);
+    for (const key of keys) {
+      this.#handles.get(key)?.duration.lease.end('the client has a newer handle of it');
+      this.#handles.set(key, handle);
+    }
     onAbort(handle.duration.lease.signal, () => {
       for (const key of keys) if (this.#handles.get(key) === handle) this.#handles.delete(key);
     });
@@ -69,36 +84,49 @@ export class OwnedLocks {
 
   async extend(name: Buffer, settings: ExtendLockOptions): Promise<boolean> {
     checkObject('extendLock takes options such as { owner, duration }', settings);
-    const { owner, duration, ...options } = settings;
     checkOptions('extendLock', settings, { owner: true, duration: true, ...CALL_OPTIONS });
+    const { owner, duration, ...options } = settings;
     checkOwner(owner);
     const durationMs = durationOf(duration);
-    const key = keyOf(name, owner);
-    const handle = this.#handles.get(key);
-    const requested = this.follow(handle?.names ?? [name], owner, durationMs);
+    const requested = this.follow(this.find(name, owner)?.names ?? [name], owner, durationMs);
     try {
-      this.#shortenRequested(key, requested.validity);
-      handle?.duration.extending(requested.validity);
-      const request = grantExtend(name, owner, durationMs);
-      const token = await this.#deps.caller.call(request, options);
-      if (token === handle?.token) handle.duration.extended(requested.validity);
-      else handle?.duration.lease.end('it was removed in the cluster');
-      return token > 0;
+      return (await this.sendExtension({ name, owner, durationMs }, requested, options)) > 0;
     } finally {
       requested.end();
     }
   }
 
+  /** Sends an extension that `requested` follows. Returns the holder's token, or 0 if `owner` does not hold the lock. */
+  async sendExtension(
+    { name, owner, durationMs }: { readonly name: Buffer; readonly owner: string; readonly durationMs: number },
+    requested: RequestedDuration,
+    options: CallOptions,
+  ): Promise<number> {
+    const handle = this.find(name, owner);
+    this.#shortenRequested(keyOf(name, owner), requested.validity);
+    handle?.duration.extending(requested.validity);
+    const token = await this.#deps.caller.call(grantExtend(name, owner, durationMs), options);
+    if (token === handle?.grant.token) handle.duration.extended(requested.validity);
+    else handle?.duration.endAsGone('it was removed in the cluster');
+    return token;
+  }
+
   async release(name: Buffer, settings: ReleaseLockOptions): Promise<boolean> {
     checkObject('releaseLock takes options such as { owner }', settings);
-    const { owner, ...options } = settings;
-    checkOptions('releaseLock', settings, { owner: true, ...CALL_OPTIONS });
+    const { clock, logger, timeoutMs } = this.#deps;
+    const usable = usableOptions(logger, 'releaseLock', settings, { owner: true, ...CALL_OPTIONS });
+    const { owner } = settings;
     checkOwner(owner);
+    const left = timeLeft(clock, { signal: usable.signal, timeout: usable.timeout ?? timeoutMs }, 1);
+    // A callback that releases its own lock has finished with it. For any other holder, the release is a loss.
+    const own = this.find(name, owner)?.grant;
+    const isByCallback = own !== undefined && enclosingGrants(this.#deps, [name.toString('hex')]).includes(own);
+    if (isByCallback && own.state === 'held' && (await own.release(left()))) return true;
     // The next holder can start before the response arrives.
     const key = keyOf(name, owner);
     this.#shortenRequested(key, validityFor(this.#deps.clock, 0));
     this.#handles.get(key)?.duration.lease.end('releaseLock was called');
-    return this.#deps.caller.call(grantReleaseOwned(name, owner), options);
+    return this.#deps.caller.call(grantReleaseOwned(name, owner), left());
   }
 
   #shortenRequested(key: string, validity: Validity): void {

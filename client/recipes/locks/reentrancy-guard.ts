@@ -1,6 +1,6 @@
 /**
- * Counts the locks that one lock object holds or awaits, to reject an acquire that would deadlock with them. The check
- * is local because the cluster may still have the acquire request of a failed call, which must not count.
+ * Counts the locks without a callback that one lock object holds or awaits, to reject a call that may deadlock with them.
+ * The check is local because the cluster may still have the acquire request of a failed call, which must not count.
  */
 import { QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from './grant.js';
@@ -14,15 +14,21 @@ export class ReentrancyGuard {
     this.#refusal = refusal;
   }
 
-  /** Calls `acquire`, or rejects with GRANT_OWNED if `mode` conflicts with a lock that this object holds or awaits. */
-  async take<Result extends Grant | null>(
-    mode: 'shared' | 'exclusive',
-    acquire: () => Promise<Result>,
-  ): Promise<Result> {
+  /** Throws GRANT_OWNED if `mode` conflicts with a counted lock. */
+  assertFree(mode: 'shared' | 'exclusive'): void {
     const open = this.#open;
     if (open.exclusive > 0 || (mode === 'exclusive' && open.shared > 0)) {
       throw new QuorateError('GRANT_OWNED', { detail: this.#refusal });
     }
+  }
+
+  /** Calls `acquire` and counts its lock, or rejects with GRANT_OWNED if `mode` conflicts with a counted lock. */
+  async take<Result extends Grant | null>(
+    mode: 'shared' | 'exclusive',
+    acquire: () => Promise<Result>,
+  ): Promise<Result> {
+    this.assertFree(mode);
+    const open = this.#open;
     let isOpen = true;
     const end = (): void => {
       if (isOpen) open[mode] -= 1;

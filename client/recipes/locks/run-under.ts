@@ -3,8 +3,10 @@ import { whenHeld } from '../../api/when-held.js';
 import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
 import { checkBoolean } from '../../core/numbers.js';
+import { checkOptions, type KnownOptions, type NamesOf } from '../../core/option-names.js';
+import type { OptionName } from '../../core/option-types.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
-import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
+import { ACQUIRE_OPTIONS, type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { BackgroundReleases } from './background-releases.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
@@ -35,6 +37,13 @@ export interface RunOptions extends AcquireOptions, ProgressOptions {
    */
   readonly waitForRelease?: boolean;
 }
+
+export const RUN_OPTIONS: NamesOf<RunOptions> = {
+  ...ACQUIRE_OPTIONS,
+  stopTimeout: true,
+  progressTimeout: true,
+  waitForRelease: true,
+};
 
 /** The result of `tryRun`: the callback's result, or `acquired: false` if the callback was not called. */
 export type TryRunResult<Result> =
@@ -77,6 +86,20 @@ class LockTask implements Task {
 
   stop(reason: unknown): void {
     this.grant.requestStop(reason);
+  }
+}
+
+/** Like `checkOptions`, but returns the error as a rejected promise, for a method that is not `async`. */
+export function optionsRefusal<Name extends OptionName>(
+  method: string,
+  options: unknown,
+  known: KnownOptions<Name>,
+): Promise<never> | undefined {
+  try {
+    checkOptions(method, options, known);
+    return undefined;
+  } catch (error) {
+    return Promise.reject(error);
   }
 }
 
@@ -196,7 +219,7 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
 }
 
 /** Returns the grants of the `run` calls in the current async context that have acquired one of `keys`. */
-export function enclosingGrants({ clock }: GrantDeps, keys: readonly string[]): readonly Grant[] {
+export function enclosingGrants({ clock }: Pick<GrantDeps, 'clock'>, keys: readonly string[]): readonly Grant[] {
   return enclosingTasks()
     .filter((task) => task instanceof LockTask)
     .filter((run) => run.clock === clock && run.keys.some((key) => keys.includes(key)))

@@ -5,7 +5,10 @@ import type { Grant } from './grant.js';
 import { inCallOrder, type LockDeps, WAIT_HINT } from './own-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 
-/** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
+/**
+ * A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order.
+ * Read-write locks have their own names, as semaphores do.
+ */
 export class RwLock {
   static {
     describeWaits(this, 'rwLock', { read: 0, write: 0 }, (self) => self.#deps);

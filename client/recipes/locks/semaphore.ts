@@ -1,15 +1,34 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
-import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
+import type { NamesOf } from '../../core/option-names.js';
+import {
+  ACQUIRE_OPTIONS,
+  acquireGrant,
+  type AcquireOptions,
+  type GrantDeps,
+  tryGrant,
+  type GrantSpec,
+} from './acquire.js';
 import { trackNested } from '../runtime/nested-locks.js';
 import type { Grant } from './grant.js';
-import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+import {
+  type LockCallback,
+  optionsRefusal,
+  RUN_OPTIONS,
+  type RunOptions,
+  runUnder,
+  type TryRunResult,
+  tryRunUnder,
+} from './run-under.js';
 
 /** Options for acquiring permits of a {@link Semaphore}. */
 export interface PermitOptions extends AcquireOptions {
   /** The number of permits to acquire atomically. Default: 1. */
   readonly weight?: number;
 }
+
+const PERMIT_OPTIONS: NamesOf<PermitOptions> = { weight: true, ...ACQUIRE_OPTIONS };
+const PERMIT_RUN_OPTIONS: NamesOf<PermitOptions & RunOptions> = { weight: true, ...RUN_OPTIONS };
 
 /** A distributed counting semaphore. One object can hold several grants at a time. */
 export class Semaphore {
@@ -33,18 +52,19 @@ export class Semaphore {
    * Waits for `weight` permits. Rejects with INVALID_GRANT while other clients use the name with a different `permits`.
    * Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or CANCELED.
    */
-  acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
-    return trackNested(this.#deps.clock, acquireGrant(this.#deps, this.#spec(weight), options));
+  acquire(options: PermitOptions = {}): Promise<Grant> {
+    return optionsRefusal('semaphore.acquire', options, PERMIT_OPTIONS) ?? this.#acquireWith(acquireGrant, options);
   }
 
   /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
-  tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
-    return trackNested(this.#deps.clock, tryGrant(this.#deps, this.#spec(weight), options));
+  tryAcquire(options: PermitOptions = {}): Promise<Grant | null> {
+    return optionsRefusal('semaphore.tryAcquire', options, PERMIT_OPTIONS) ?? this.#acquireWith(tryGrant, options);
   }
 
   /** Acquires permits, runs `body`, and releases them when `body` has settled. Rejects as {@link Mutex.run} does. */
   run<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<Result> {
     return (
+      optionsRefusal('semaphore.run', options, PERMIT_RUN_OPTIONS) ??
       this.#deps.admission.refusal(options) ??
       runUnder(this.#deps, { keys: [], body, options }, (own) => this.acquire(own))
     );
@@ -53,12 +73,17 @@ export class Semaphore {
   /** Like {@link Semaphore.run}, but skips `body` instead of waiting if too few permits are free or others wait. */
   tryRun<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<TryRunResult<Result>> {
     return (
+      optionsRefusal('semaphore.tryRun', options, PERMIT_RUN_OPTIONS) ??
       this.#deps.admission.refusal(options) ??
       tryRunUnder(this.#deps, { keys: [], body, options }, (own) => this.tryAcquire(own))
     );
   }
 
-  #spec(weight: number): GrantSpec {
-    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits };
+  async #acquireWith<Result extends Grant | null>(
+    acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
+    { weight = 1, ...options }: PermitOptions,
+  ): Promise<Result> {
+    const spec = { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits } as const;
+    return trackNested(this.#deps.clock, acquire(this.#deps, spec, options));
   }
 }

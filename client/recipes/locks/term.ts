@@ -4,6 +4,7 @@ import { whenHeld } from '../../api/when-held.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { defineHolder, holderOf } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
+import { CALL_OPTIONS, usableOptions } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { printAsJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -14,6 +15,8 @@ import type { Guard } from '../../wire/txn-wire.js';
 import { traceFailure } from '../runtime/callback-trace.js';
 import type { Grant, GrantState } from './grant.js';
 import { reportFailedTerm } from './term-report.js';
+
+const RESIGN_OPTIONS = { to: true, ...CALL_OPTIONS } as const;
 
 /** One period of leadership, which is unrelated to Raft terms. */
 export class Term implements AsyncDisposable {
@@ -92,7 +95,8 @@ export class Term implements AsyncDisposable {
    * the candidate to lead next; if it is not waiting, the call rejects with GRANT_NOT_FOUND and the term continues.
    */
   resign(settings: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
-    const { to = '', ...options } = settings ?? {};
+    const { logger } = holderOf(this.#grant).deps;
+    const { to = '', ...options } = usableOptions(logger, 'term.resign', settings, RESIGN_OPTIONS);
     return to === '' ? this.#grant.release(options) : this.#grant.handOver(to, options);
   }
   /** Returns an operation that resigns together with a transaction's writes. See {@link Grant.releaseOp}. */

@@ -1,9 +1,8 @@
 /** The arguments of `client.locks.request`, converted and checked in the order of Web IDL and the Web Locks API. */
 import { invalid } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { ACQUIRE_OPTIONS } from './acquire.js';
 import type { Grant } from './grant.js';
-import type { RunOptions } from './run-under.js';
+import { RUN_OPTIONS, type RunOptions } from './run-under.js';
 
 /** A lock has either one `exclusive` holder, or any number of `shared` holders. */
 export type LockMode = 'exclusive' | 'shared';
@@ -41,15 +40,12 @@ export interface LockRequest {
   readonly callback: (lock: WebLock | null) => unknown;
 }
 
-const RUN_OPTIONS: NamesOf<RunOptions> = {
-  ...ACQUIRE_OPTIONS,
-  stopTimeout: true,
-  progressTimeout: true,
-  waitForRelease: true,
-};
 const REQUEST_OPTIONS: NamesOf<LockRequestOptions> = { mode: true, ifAvailable: true, steal: true, ...RUN_OPTIONS };
 
-/** Throws a TypeError, a NotSupportedError, or the reason of a signal that is already aborted. */
+/**
+ * Throws the errors of the standard first: a TypeError, a NotSupportedError, or the reason of a signal that is already
+ * aborted. Throws INVALID_ARGUMENT for an argument that the standard would ignore or convert.
+ */
 export function parseLockRequest(args: readonly unknown[]): LockRequest {
   // The standard would join the names into one, which excludes none of them.
   if (Array.isArray(args[0])) throw new TypeError('locks.request takes one name: use client.multiLock for several');

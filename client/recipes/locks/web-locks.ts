@@ -15,8 +15,8 @@ import { type LockQueryOptions, type LockSnapshot, queryLocks, type WebLockDeps 
 import { type LockRequest, type LockRequestOptions, parseLockRequest, type WebLock } from './web-lock-request.js';
 
 /**
- * The Web Locks API (`navigator.locks`) across all clients of a cluster. A lock excludes `client.mutex` and
- * `client.multiLock` of the same name, but not `client.rwLock`.
+ * The Web Locks API (`navigator.locks`) across all clients of a cluster. It shares its names with `client.mutex` and
+ * `client.multiLock`.
  *
  * @example
  * ```ts

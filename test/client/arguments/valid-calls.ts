@@ -254,6 +254,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       acquire: [ACQUIRE],
       tryAcquire: [CALL],
       'tryAcquire with a duration': [EXPIRY],
+      attach: [{ owner: 'owner', duration: 1_000, ...CALL }],
       run: [idle, RUN],
       tryRun: [idle, RUN],
     }),

@@ -210,6 +210,117 @@ describe('the handle', () => {
     await cluster.advance(5_000);
     expect([lock.state, await lock.release(), isHeld()]).toEqual(['lost', true, false]);
   });
+
+  it.each(['returns', 'throws'])('releases such a lock when the callback of `run` %s', async (end) => {
+    const body = async () => {
+      await extendLock(rival, 'a', { owner, duration: 600_000 });
+      await sleep(5_000);
+      expect(isHeld()).toBe(true);
+      if (end === 'throws') throw new Error('declined');
+    };
+    const error = await resultOf(client.mutex('a').run(body, { duration: 1_000, owner }));
+    expect([error, isHeld()]).toEqual([end === 'throws' ? new Error('declined') : withCode('GRANT_LOST'), false]);
+  });
+
+  it.each([0, 5_000])('releases such a lock after an outage that begins %i ms after the grant', async (ms) => {
+    const lock = await client.mutex('a').acquire({ duration: 3_000, owner });
+    await extendLock(rival, 'a', { owner, duration: 600_000 });
+    await cluster.advance(ms);
+    void sleep(90_000).then(cluster.isolate(client));
+    await resultOf(lock.release({ timeout: 1_000 }));
+    expect((await takeOver()).ms).toBeLessThan(150_000);
+  });
+
+  it('sends no release at its deadline or when its client closes', async () => {
+    await client.mutex('a').acquire({ duration: 1_000, owner });
+    await extendLock(rival, 'a', { owner, duration: 60_000 });
+    await cluster.advance(5_000);
+    await client.close();
+    expect(isHeld()).toBe(true);
+  });
+
+  it('lets `run` succeed if its callback calls releaseLock', async () => {
+    const body = async (lock: Grant) => [await releaseLock(client, 'b', { owner }), lock.state, isHeld()];
+    expect(await client.multiLock(['a', 'b']).run(body, { duration: 60_000, owner })).toEqual([
+      true,
+      'released',
+      false,
+    ]);
+  });
+
+  it('makes `run` fail if other code calls releaseLock', async () => {
+    const running = client.mutex('a').run(() => sleep(2_000), { duration: 60_000, owner });
+    await cluster.advance(1_000);
+    expect(await releaseLock(client, 'a', { owner })).toBe(true);
+    expect(await resultOf(running)).toEqual(withCode('GRANT_LOST', 'releaseLock'));
+  });
+
+  it('makes `run` fail if the releaseLock of its callback finds only a later lock of the owner', async () => {
+    const body = async () => {
+      await releaseLock(rival, 'a', { owner });
+      await rival.mutex('a').acquire({ duration: 5_000, owner });
+      expect(await releaseLock(client, 'a', { owner })).toBe(true);
+    };
+    const error = await resultOf(client.mutex('a').run(body, { duration: 60_000, owner }));
+    expect([error, isHeld()]).toEqual([withCode('GRANT_LOST'), false]);
+  });
+});
+
+describe('mutex.attach', () => {
+  const attach = async (duration: number, name = 'a') =>
+    (await client.mutex(name).attach({ owner, duration })) ?? expect.unreachable();
+
+  it('returns a handle that fences writes and releases the lock of another client', async () => {
+    const first = await rival.mutex('a').acquire({ duration: 1_000, owner });
+    const lock = await attach(60_000);
+    await cluster.advance(30_000);
+    expect([lock.token, lock.owner, lock.state]).toEqual([first.token, owner, 'held']);
+    expect((await client.txn().require(lock).then(put('k', '1')).commit()).ok).toBe(true);
+    expect([await lock.release(), isHeld()]).toEqual([true, false]);
+  });
+
+  it('returns a handle that ends before the lock does', async () => {
+    await rival.mutex('a').acquire({ duration: 60_000, owner });
+    const { ms, wasValid } = await takeOver(await attach(2_000));
+    expect([ms < 2_100, wasValid]).toEqual([true, false]);
+  });
+
+  it('returns a handle that is fenced after a release by another client, and spares the next lock', async () => {
+    const first = await rival.mutex('a').acquire({ duration: 60_000, owner });
+    const lock = await attach(60_000);
+    await first.release();
+    await rival.mutex('a').acquire({ duration: 60_000, owner });
+    await expect(client.txn().require(lock).then(put('k', '1')).commit()).rejects.toEqual(withCode('FENCED'));
+    expect([lock.state, await lock.release(), isHeld()]).toEqual(['lost', false, true]);
+  });
+
+  it('returns null and changes nothing unless the owner holds all names', async () => {
+    await rival.mutex('a').acquire({ duration: 1_000, owner });
+    await rival.mutex('other owner').acquire({ duration: 1_000 });
+    await rival.mutex('renewed').acquire();
+    for (const names of [['free'], ['other owner'], ['renewed'], ['a', 'free']])
+      expect(await client.multiLock(names).attach({ owner, duration: 60_000 })).toBeNull();
+    expect((await takeOver()).ms).toBeLessThan(1_100);
+  });
+
+  it('returns the valid handle of its client, or else a new one', async () => {
+    const first = await client.mutex('a').acquire({ duration: 1_000, owner });
+    expect([(await attach(2_000)) === first, first.remainingMs > 1_900]).toEqual([true, true]);
+    await extendLock(rival, 'a', { owner, duration: 60_000 });
+    await cluster.advance(5_000);
+    const second = await attach(60_000);
+    await releaseLock(rival, 'a', { owner });
+    expect([first.state, second.state]).toEqual(['lost', 'held']);
+    await cluster.advance(200);
+    expect(second.state).toBe('lost');
+  });
+
+  it('returns a handle that follows the extensions of every name of a multiLock', async () => {
+    await rival.multiLock(['a', 'b']).acquire({ duration: 60_000, owner });
+    const lock = await attach(60_000);
+    await extendLock(client, 'b', { owner, duration: 1_000 });
+    expect(lock.remainingMs).toBeLessThan(1_000);
+  });
 });
 
 describe('a request for an expiring lock', () => {
@@ -222,6 +333,34 @@ describe('a request for an expiring lock', () => {
     await cluster.advance(1_000);
     if (end === 'dies') cluster.kill(client);
     expect((await takeOver()).ms).toBeLessThan(30_000);
+  });
+
+  it('blocks the lock for at most 10 s if it is granted after its client has died', async () => {
+    const first = await rival.mutex('a').acquire({ duration: 600_000 });
+    client
+      .mutex('a')
+      .acquire({ duration: 600_000 })
+      .catch(() => undefined);
+    await cluster.advance(1_000);
+    cluster.kill(client);
+    await first.release();
+    expect([isHeld(), (await takeOver()).ms <= 10_100]).toEqual([true, true]);
+  });
+
+  it.each([0, 1, 2, 4, 8, 30_000])('gets its whole duration if the holder releases after %i ms', async (ms) => {
+    const first = await rival.mutex('a').acquire({ duration: 600_000 });
+    void sleep(ms).then(() => first.release());
+    const lock = await cluster.advanceUntil(client.mutex('a').acquire({ duration: 15_000 }));
+    expect([lock.remainingMs > 14_500, (await takeOver(lock)).ms > 14_900]).toEqual([true, true]);
+  });
+
+  it('keeps its place in the call order with waitForOwnLocks', async () => {
+    const ordered = await cluster.connect('ordered', { waitForOwnLocks: true });
+    await rival.mutex('a').acquire({ duration: 1_000 });
+    const started: number[] = [];
+    const run = (duration: number) => ordered.mutex('a').run(() => started.push(duration), { duration });
+    await cluster.advanceUntil(Promise.all([60_000, 5_000, 30_000].map(run)));
+    expect(started).toEqual([60_000, 5_000, 30_000]);
   });
 
   it.each([3_000, 15_000, 45_000])('gets a valid lock if its reply is lost for %i ms', async (isolateFor) => {
@@ -312,38 +451,24 @@ describe('the options', () => {
     ['604800000', () => extendLock(client, 'a', { owner, duration: 0 })],
     ['owner must', () => client.mutex('a').acquire({ ...duration, owner: '' })],
     ['owner must', () => releaseLock(client, 'a', { owner: undefined })],
+    ['"owner" needs "duration"', () => client.mutex('a').acquire({ owner })],
+    ['"owner" needs "duration"', () => client.mutex('a').tryRun(body, { owner })],
+    ['duration must', () => client.mutex('a').run(body, { duration: null } as object)],
+    ['duration must', () => client.mutex('a').attach({ owner } as never)],
+    ['owner must', () => client.mutex('a').attach({ owner: undefined, duration: 1_000 })],
+    ['"duration"', () => client.mutex('a', duration)],
+    ['"duration"', () => client.locks.request('a', duration, body)],
+    ['"duration"', () => client.rwLock('a').write(duration)],
+    ['"duration"', () => client.semaphore('a', { permits: 1 }).run(body, duration)],
+    ['"duration"', () => client.election('a').lead(body, duration)],
     ['takes a client', () => releaseLock('a' as never, 'a', { owner })],
   ])('are rejected with a message about %s', async (text, call) => {
     await expect((async () => call())()).rejects.toEqual(withCode('INVALID_ARGUMENT', text));
     expect(leaderOf(cluster).node.machine.grants.size).toBe(0);
   });
 
-  const noDuration = { duration: null } as object;
-  const outlast = ({ signal }: { readonly signal: AbortSignal }) => sleep(2_000).then(() => !signal.aborted);
-
-  it.each<[string, (caller: Client) => Promise<unknown>]>([
-    ['client.mutex', async (caller) => caller.mutex('a', duration).run(outlast)],
-    ['locks.request', (caller) => caller.locks.request('a', duration, outlast)],
-    ['rwLock', (caller) => caller.rwLock('a').write(duration).then(outlast)],
-    ['semaphore', (caller) => caller.semaphore('a', { permits: 1 }).run(outlast, duration)],
-    ['lead', (caller) => caller.election('a').lead(outlast, duration)],
-    ['run, if it is null', (caller) => caller.mutex('a').run(outlast, noDuration)],
-    ['tryRun, if it is null', async (caller) => (await caller.mutex('a').tryRun(outlast, noDuration)).result],
-  ])('warn of a duration that they ignore, and strictOptions rejects it: %s', async (_, call) => {
-    const strict = await cluster.connect('strict', { strictOptions: true });
-    expect(await resultOf(call(strict))).toEqual(withCode('INVALID_ARGUMENT', '"duration"'));
-    expect(await resultOf(call(client))).toBe(true);
-    expect(logger.warn.mock.calls).toEqual([[expect.stringContaining('ignores "duration"')]]);
-  });
-
   it('have a limit on the length of the owner', async () => {
     const acquiring = client.mutex('a').acquire({ duration: 1_000, owner: 'x'.repeat(129) });
     await expect(acquiring).rejects.toEqual(withCode('INVALID_GRANT', 'an owner of 129 bytes, at most 128'));
-  });
-
-  it('warn of an owner without a duration, which never releases the renewed lock', async () => {
-    const lock = await client.mutex('a').acquire({ owner });
-    expect(logger.warn.mock.calls).toEqual([[expect.stringContaining('without "duration"')]]);
-    expect([lock.owner, await releaseLock(client, 'a', { owner }), lock.state]).toEqual([undefined, false, 'held']);
   });
 });

@@ -57,12 +57,51 @@ describe.each(Object.entries(waiting))('waiting for own locks: %s', (kind, creat
   });
 });
 
+describe.each([{}, { keepFor: 1_000 }])('one mutex object with the options %o, without waitForOwnLocks', (options) => {
+  async function start() {
+    const { cluster, client } = await startWithClients();
+    return { cluster, mutex: client.mutex('x', options), sleep: cluster.processOf(client).sleep };
+  }
+
+  it('runs concurrent calls one at a time', async () => {
+    const { cluster, mutex, sleep } = await start();
+    const tokens: number[] = [];
+    const body = async ({ token }: { readonly token: number }) => {
+      tokens.push(token);
+      await sleep(100);
+      tokens.push(token);
+    };
+    await cluster.advanceUntil(Promise.all(Array.from({ length: 5 }, () => mutex.run(body))));
+    expect([tokens, new Set(tokens).size]).toEqual([tokens.toSorted((a, b) => a - b), 5]);
+  });
+
+  it('lets other calls wait for a running callback, skip it or give up', async () => {
+    const { cluster, mutex, sleep } = await start();
+    const running = mutex.run(() => sleep(5_000));
+    await cluster.advance(100);
+    expect([await mutex.tryAcquire(), await mutex.tryRun(noop)]).toEqual([null, { acquired: false }]);
+    await expect(mutex.run(noop, { ttl: 10 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect(await errorOf(cluster, mutex.run(noop, { timeout: 500 }))).toMatchObject({ timeoutReason: 'held' });
+    const [, lock] = await cluster.advanceUntil(Promise.all([running, mutex.acquire()]));
+    expect(lock.state).toBe('held');
+  });
+
+  it('rejects run until the lock of an earlier acquire is released', async () => {
+    const { mutex } = await start();
+    const lock = await mutex.acquire();
+    await expect(mutex.run(noop)).rejects.toMatchObject({ code: 'GRANT_OWNED' });
+    await lock.release();
+    expect(await mutex.run(() => 'ran')).toBe('ran');
+  });
+});
+
 describe('waitForOwnLocks', () => {
   it.each(Object.entries(objects))('is named by the GRANT_OWNED errors of a %s', async (_, create) => {
     const { client } = await startWithClients();
     const run = create(client);
     const owned = { reason: { code: 'GRANT_OWNED', message: expect.stringContaining('waitForOwnLocks') } };
-    expect(await Promise.allSettled([run(() => create(client)(noop)), run(noop)])).toMatchObject([owned, owned]);
+    const nested = [run(() => create(client)(noop)), run(() => run(noop))];
+    expect(await Promise.allSettled(nested)).toMatchObject([owned, owned]);
   });
 
   it('makes tryAcquire resolve with null, and leaves a recursive once an error', async () => {
