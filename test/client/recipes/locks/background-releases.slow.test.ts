@@ -51,7 +51,7 @@ describe.each<[string, Run]>([
   });
 
   it.each(['false', 0, null] as never[])('rejects waitForRelease: %j', async (waitForRelease) => {
-    const { waitAfter } = await start(1, { strictOptions: false });
+    const { waitAfter } = await start();
     await expect(waitAfter(noop, { waitForRelease }, run)).rejects.toThrow('waitForRelease must be true or false');
   });
 });

@@ -294,6 +294,16 @@ describe('mutex.attach', () => {
     expect([lock.state, await lock.release(), isHeld()]).toEqual(['lost', false, true]);
   });
 
+  it('protects the lock from the withdrawal of the request that has acquired it', async () => {
+    const first = await cluster.connect('first');
+    cluster.dropNextReply(first, { isolateFor: 5_000 });
+    const trying = first.mutex('a').tryAcquire({ duration: 60_000, owner, timeout: 1_000 });
+    expect(await resultOf(trying)).toEqual(withCode('DEADLINE_EXCEEDED'));
+    const lock = await attach(60_000);
+    await cluster.advance(30_000);
+    expect([lock.state, isHeld()]).toEqual(['held', true]);
+  });
+
   it('returns null and changes nothing unless the owner holds all names', async () => {
     await rival.mutex('a').acquire({ duration: 1_000, owner });
     await rival.mutex('other owner').acquire({ duration: 1_000 });

@@ -204,10 +204,10 @@ describe('client.locks.request', () => {
     await expect(client.locks.request(...(args as [string, () => void]))).rejects.toMatchObject({ name });
   });
 
-  it('warns about an unknown option and a name that is not a string', async () => {
-    const { cluster, client } = await startWithClients();
-    expect(await client.locks.request(7 as never, { tll: 1 } as object, ({ name }) => name)).toBe('7');
-    expect(cluster.timeline.join()).toMatch(/locks.request ignores "tll".*must be a string, not 7/);
+  it('refuses an unknown option and a name that is not a string', async () => {
+    const { client } = await startWithClients();
+    await expect(client.locks.request('x', { tll: 1 } as object, noop)).rejects.toThrow('has no option "tll"');
+    await expect(client.locks.request(7 as never, noop)).rejects.toThrow('must be a string, not 7');
   });
 
   it('rejects an array of names', async () => {
