@@ -10,10 +10,10 @@ export async function runConnectors(client: Client, pool: Pool, pull: Pull): Pro
   async function connector(item: WorkItem<Tenant>): Promise<void> {
     if (item.value.paused) return;
     const claim = { name: item.name, grant: item };
-    let position = await fenced(pool, claim, (tx) => readPosition(tx, item.key), { evictStale: true });
+    let position = await fenced(pool, claim, (tx) => readPosition(tx, item.key));
     while (!item.stopSignal.aborted) {
       const messages = await pull(item.value.url, position, item.signal);
-      position = await fenced(pool, claim, (tx) => saveMessages(tx, item.key, messages), { evictStale: true });
+      position = await fenced(pool, claim, (tx) => saveMessages(tx, item.key, messages));
       reportProgress(item);
     }
   }

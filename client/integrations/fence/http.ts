@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { hasMethod, wrongType } from '../../core/argument-types.js';
 import { withCauses } from '../../core/lock-loss.js';
+import { checkOptions } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { isStaleClaim } from '../../core/sql-state.js';
@@ -72,7 +73,8 @@ const claims = new WeakMap<IncomingMessage, Claim>();
 
 /**
  * Returns middleware for express, connect or `node:http` that checks each request's fencing token. It responds with 409
- * to a stale token and with 400 to a missing or malformed one. Other errors go to `next`.
+ * to a stale token and with 400 to a missing or malformed one. Other errors go to `next`. An invalid option
+ * throws INVALID_ARGUMENT.
  *
  * A newer lock holder can write after a request has passed this check and before its handler writes. The handler must
  * therefore write through `fenced(pool, requestClaim(request), ...)`, which checks the token again.
@@ -80,6 +82,11 @@ const claims = new WeakMap<IncomingMessage, Claim>();
 export function fenceRequests(
   options: FenceOptions,
 ): (request: IncomingMessage, response: ServerResponse, next: (error?: unknown) => void) => void {
+  if (options === undefined) throw wrongType('fenceRequests needs the options { name, claim }', options);
+  checkOptions('fenceRequests', options, { name: true, claim: true });
+  if (typeof options.name !== 'string' && !hasMethod(options, 'name'))
+    throw wrongType('the name of fenceRequests must be a string or a function', options.name);
+  if (!hasMethod(options, 'claim')) throw wrongType('the claim of fenceRequests must be a function', options.claim);
   const pass = async (request: IncomingMessage): Promise<void> => {
     const name = typeof options.name === 'string' ? options.name : options.name(request);
     const claim = claimOf(request.headers, name);
@@ -92,12 +99,6 @@ export function fenceRequests(
   };
   return (request, response, next) => {
     if (typeof next !== 'function') throw wrongType('the middleware of fenceRequests needs a next function', next);
-    // These are errors of the service, so the response must not be 400.
-    if (Object(options) !== options) return next(wrongType('fenceRequests needs the options { name, claim }', options));
-    if (typeof options.name !== 'string' && !hasMethod(options, 'name'))
-      return next(wrongType('the name of fenceRequests must be a string or a function', options.name));
-    if (!hasMethod(options, 'claim'))
-      return next(wrongType('the claim of fenceRequests must be a function', options.claim));
     pass(request).then(
       () => next(),
       (error: unknown) => {

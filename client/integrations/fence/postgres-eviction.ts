@@ -5,9 +5,10 @@
  * The keys of the locks are a protocol between releases and languages: see docs/guides/fencing.md.
  */
 import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.js';
+import { sqlStateOf } from '../../core/sql-state.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { type PgConnection, type PgPool, PgTransaction } from './postgres.js';
-import type { IsolationLevel } from './sql-transaction.js';
+import type { FencedTransactionOptions } from './sql-transaction.js';
 
 /** How long a claim waits for the fence's row before each search for stale transactions. */
 const EVICT_AFTER_MS = 1_000;
@@ -15,6 +16,12 @@ const EVICT_AFTER_MS = 1_000;
 const LOCK_NOT_AVAILABLE = '55P03';
 const INSUFFICIENT_PRIVILEGE = '42501';
 const ADMIN_SHUTDOWN = '57P01';
+const UNDEFINED_TABLE = '42P01';
+/** The SQLSTATE classes of a missing function, view, setting or permission (42), and of an unsupported feature (0A). */
+const UNAVAILABLE = /^(42|0A)/;
+
+/** The pools that cannot publish tokens. Without this record, each transaction would log an error on the server. */
+const poolsWithoutLocks = new WeakSet<PgPool>();
 
 /** Each of the two locks has a hash of the table and the fence's name as its first key, and half the token as its second. */
 const keyOf = (half: 'high' | 'low'): string => `hashtext('${half}/' || 'fences'::regclass::oid || '/' || $1::text)`;
@@ -23,11 +30,12 @@ const settingMs = (name: string): string =>
 
 /**
  * Publishes the token and shortens `lock_timeout`. `$3` is the `query_timeout`. OFFSET 0 makes the subquery read the settings
- * before they change.
+ * before they change. The CASE takes no lock: it fails now if the function of EXIT is unavailable, instead of at the COMMIT.
  */
 const PUBLISH = `
   SELECT pg_advisory_xact_lock_shared(${keyOf('high')}, ($2::bigint >> 31)::int),
     pg_advisory_xact_lock_shared(${keyOf('low')}, ($2::bigint & 2147483647)::int),
+    CASE WHEN pg_backend_pid() IS NULL THEN pg_advisory_xact_lock(0, 0) END,
     set_config('lock_timeout', least(${EVICT_AFTER_MS}, locks, statements / 2, $3::int / 2)::text, true),
     least(${EVICT_AFTER_MS}, locks, statements / 2, $3::int / 2) AS wait, least(locks, statements) AS total, locks AS original
   FROM (SELECT ${settingMs('lock_timeout')} AS locks, ${settingMs('statement_timeout')} AS statements OFFSET 0) AS settings`;
@@ -56,43 +64,77 @@ const EVICT = `
     WHEN $4::bool AND set_config('role', 'none', true) IS NULL THEN false
     ELSE pg_terminate_backend($3::int) END`;
 
-/** A transaction that evicts those with lower tokens, and that those with higher tokens can evict. */
+/**
+ * A transaction that evicts those with lower tokens, and that those with higher tokens can evict. If the database lacks
+ * what eviction needs, the transaction claims like a `PgTransaction`, or fails if `evictStale` is explicitly true.
+ */
 export class EvictingTransaction extends PgTransaction {
-  override readonly remedy: string =
-    'evictStale cannot end a transaction that lacks the option, has no lower token, or belongs to another role. Find it with pg_blocking_pids()';
+  readonly #pool: PgPool;
   readonly #connection: PgConnection;
   readonly #logger: Logger;
+  readonly #isRequired: boolean;
+  #canEvict: boolean;
   #isPublished = false;
   #waitMs = 0;
   #waitedMs = 0;
-  /** The connection's own `lock_timeout` or `statement_timeout`, which limits the sum of the waits. */
+  /** The connection's own timeout, which limits the sum of the waits. */
   #totalMs = Infinity;
 
-  constructor(pool: PgPool, connection: PgConnection, level: IsolationLevel | undefined, logger: Logger) {
-    super(pool, connection, level);
+  constructor(pool: PgPool, connection: PgConnection, options: FencedTransactionOptions, logger: Logger) {
+    super(pool, connection, options.isolationLevel);
+    this.#pool = pool;
     this.#connection = connection;
     this.#logger = logger;
+    this.#isRequired = options.evictStale === true;
+    this.#canEvict = this.#isRequired || !poolsWithoutLocks.has(pool);
+  }
+
+  override get remedy(): string {
+    const reason = this.#canEvict
+      ? 'evictStale cannot end a transaction that has not published a lower token, or that belongs to another role'
+      : 'evictStale needs advisory locks and pg_locks, which this connection cannot use';
+    return `${reason}. Find the transaction with pg_blocking_pids(), or set idle_in_transaction_session_timeout`;
   }
 
   override async claim(name: string, token: number): Promise<boolean> {
-    this.#isPublished = true;
-    const [timeouts] = (await this.#connection.query(PUBLISH, [name, token, this.queryTimeoutMs ?? null])).rows;
+    if (!this.#canEvict) return super.claim(name, token);
+    let timeouts: unknown;
+    try {
+      this.#isPublished = true;
+      [timeouts] = (await this.#connection.query(PUBLISH, [name, token, this.queryTimeoutMs ?? null])).rows;
+    } catch (error) {
+      if (!UNAVAILABLE.test(sqlStateOf(error))) throw error;
+      this.#isPublished = false;
+      const lacksFenceTable = sqlStateOf(error) === UNDEFINED_TABLE;
+      if (this.#isRequired || lacksFenceTable) throw error;
+      poolsWithoutLocks.add(this.#pool);
+      this.#canEvict = false;
+      await this.rollback();
+      await this.begin();
+      return super.claim(name, token);
+    }
     this.#waitMs = Number(propertyOf(timeouts, 'wait') ?? EVICT_AFTER_MS);
-    this.#totalMs = Number(propertyOf(timeouts, 'total') ?? Infinity);
+    const clientLimitMs = this.#isRequired ? Infinity : (this.queryTimeoutMs ?? Infinity);
+    this.#totalMs = Math.min(Number(propertyOf(timeouts, 'total') ?? Infinity), clientLimitMs);
     if (!(await super.claim(name, token))) return false;
     await this.#connection.query(RESTORE, [propertyOf(timeouts, 'original') ?? 0]);
     return true;
   }
 
   async unblock(error: unknown, name: string, token: number): Promise<boolean> {
-    if (propertyOf(error, 'code') !== LOCK_NOT_AVAILABLE) return false;
+    if (!this.#canEvict || propertyOf(error, 'code') !== LOCK_NOT_AVAILABLE) return false;
     // Outside a transaction, EVICT releases the exit lock even if this process freezes.
     await this.rollback();
     const isOverdue = this.#waitedMs >= this.#totalMs;
     this.#waitedMs += this.#waitMs;
     let hasEvicted = false;
-    for (const row of (await this.#connection.query(FIND_STALE, [name, token])).rows)
-      if (await this.#evict(name, token, Number(propertyOf(row, 'pid')))) hasEvicted = true;
+    try {
+      for (const row of (await this.#connection.query(FIND_STALE, [name, token])).rows)
+        if (await this.#evict(name, token, Number(propertyOf(row, 'pid')))) hasEvicted = true;
+    } catch (failure) {
+      if (this.#isRequired || !UNAVAILABLE.test(sqlStateOf(failure))) throw failure;
+      this.#canEvict = false;
+    }
     return this.#waitedMs < this.#totalMs || (hasEvicted && !isOverdue);
   }
 
@@ -101,6 +143,7 @@ export class EvictingTransaction extends PgTransaction {
   }
 
   override commit(): Promise<void> {
+    if (!this.#isPublished) return super.commit();
     return super.commit(`${EXIT}; COMMIT`).catch((error: unknown) => {
       // The savepoint remains only if the transaction had failed before.
       this.#isPublished = isQuorateError(error, 'ROLLED_BACK');

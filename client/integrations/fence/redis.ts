@@ -1,4 +1,5 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
+import { randomUUID } from 'node:crypto';
 import { hasMethod, wrongType } from '../../core/argument-types.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
@@ -18,6 +19,19 @@ export type RedisCommand = readonly [command: string, key: string, ...args: (str
 /** The maximum number of arguments after a command's key. Lua's stack cannot unpack more. */
 const COMMAND_ARGUMENTS_MAX = 7_997;
 
+/** How long Redis keeps the ID of a call. `ioredis` resends an unanswered command as soon as it has reconnected. */
+const CALL_ID_TTL_MS = 300_000;
+
+/** The first element of a script's reply. */
+const VERDICT = { applied: 1, stale: 0, severalKeys: -1, repeated: -2 } as const;
+
+/**
+ * Detects a resent call by its ID, the last of KEYS. It precedes every check of a mark, because FENCED would claim that the
+ * call wrote nothing.
+ */
+const REFUSE_REPEAT = `
+if #KEYS > 1 and redis.call('GET', KEYS[#KEYS]) then return { ${VERDICT.repeated} } end`;
+
 /**
  * Checks the token and runs the commands atomically. Each command's key is passed in KEYS rather than ARGV, so that
  * cluster routing and a driver's key prefix apply to it. The prefix would miss any further keys of a command, so with a
@@ -25,10 +39,10 @@ const COMMAND_ARGUMENTS_MAX = 7_997;
  */
 const SCRIPT = `
 local mark = redis.call('GET', KEYS[1])
-if mark and tonumber(mark) > tonumber(ARGV[1]) then return { 0, mark } end
+if mark and tonumber(mark) > tonumber(ARGV[1]) then return { ${VERDICT.stale}, mark } end
 local function each(run)
   local place = 3
-  for key = 2, #KEYS do
+  for key = 2, #KEYS - 1 do
     local last = place + tonumber(ARGV[place])
     run(key, place + 1, last)
     place = last + 1
@@ -40,10 +54,11 @@ if KEYS[1] ~= ARGV[2] then
     local keys = redis.pcall('COMMAND', 'GETKEYS', ARGV[first], KEYS[key], unpack(ARGV, first + 1, last))
     if #keys > 1 then refused = ARGV[first] end
   end)
-  if refused then return { -1, refused } end
+  if refused then return { ${VERDICT.severalKeys}, refused } end
 end
 redis.call('SET', KEYS[1], ARGV[1])
-local replies = { 1 }
+if #KEYS > 1 then redis.call('SET', KEYS[#KEYS], 1, 'PX', ${CALL_ID_TTL_MS}) end
+local replies = { ${VERDICT.applied} }
 each(function(key, first, last)
   replies[key] = redis.call(ARGV[first], KEYS[key], unpack(ARGV, first + 1, last))
 end)
@@ -59,14 +74,14 @@ if not redis.acl_check_cmd or redis.acl_check_cmd('GET', ARGV[2]) then
   local mark = redis.pcall('GET', ARGV[2])
   if type(mark) == 'table' and mark.err:find('cluster') then return mark end
   if tonumber(mark) then
-    if tonumber(mark) > tonumber(ARGV[1]) then return { 0, mark } end
+    if tonumber(mark) > tonumber(ARGV[1]) then return { ${VERDICT.stale}, mark } end
     redis.pcall('SET', ARGV[2], ARGV[1])
   end
 end`;
 
 const COMMANDS_RULE = "the list of commands and each command must be an array, as in [['GET', 'key']]";
 
-const HASH_TAG = /^[^{]*\{[^}]+\}/;
+const HASH_TAG = /^[^{]*(\{[^}]+\})/;
 
 /**
  * Atomically stores the claim's token at `fence:NAME`, runs the commands, and returns their replies. Use it for reads
@@ -75,6 +90,9 @@ const HASH_TAG = /^[^{]*\{[^}]+\}/;
  * No command ran if it rejects with FENCED (the stored token is higher), GRANT_LOST, LEASE_AT_RISK or INVALID_ARGUMENT.
  * Other failures are OUTCOME_UNKNOWN, because Redis does not roll back the commands before a failed one. On Redis
  * Cluster, the name and all keys must share a hash tag, such as `{order-17}`.
+ *
+ * The call stores its ID at `fence:NAME:call:ID` for 5 minutes. If the driver resends the call after a lost reply, the
+ * commands do not run again, and the call rejects with OUTCOME_UNKNOWN.
  *
  * @example
  * ```ts
@@ -92,24 +110,39 @@ export async function fencedRedis(
   if (!hasMethod(commands, 'flatMap')) throw wrongType(COMMANDS_RULE, commands);
   for (const command of commands) assertCommand(command);
   const mark = `fence:${claim.name}`;
-  const keys = [mark, ...commands.map(([command, key]) => argumentOf(command, key))];
+  const commandKeys = commands.map(([command, key]) => argumentOf(command, key));
+  const keys = [mark, ...commandKeys, ...callKeys(mark, commandKeys)];
   const words = commands.flatMap(([command, , ...rest]) => {
     return [String(1 + rest.length), command, ...rest.map((word) => argumentOf(command, word))];
   });
   assertNotLost(claim.grant);
   const header = [String(claim.grant.token), mark];
-  const run = async (script: string, scriptKeys: readonly (string | Buffer)[]): Promise<readonly unknown[]> =>
-    repliesOf(claim, await evaluate(redis, script, scriptKeys, [...header, ...words]).catch(failed));
+  const run = async (script: string, scriptKeys: readonly (string | Buffer)[]): Promise<readonly unknown[]> => {
+    const sentAt = performance.now();
+    const reply = await evaluate(redis, REFUSE_REPEAT + script, scriptKeys, [...header, ...words]).catch(failed);
+    if (performance.now() - sentAt < CALL_ID_TTL_MS) return repliesOf(claim, reply);
+    throw outcomeUnknown(`Redis replied after more than ${CALL_ID_TTL_MS} ms, so the commands may have run twice`);
+  };
   const prefix = unappliedPrefix(redis);
   if (prefix === undefined) return run(SCRIPT, keys);
   const prefixed = keys.map((key) => Buffer.concat([prefix, Buffer.from(key)]));
   const marksShareSlot = !isCluster(redis) || (HASH_TAG.test(mark) && !prefix.includes('{'));
   if (marksShareSlot) return run(UNPREFIXED_MARK + SCRIPT, prefixed);
-  await evaluate(redis, `${UNPREFIXED_MARK} return { 1 }`, [mark], header).then(
+  await evaluate(redis, `${UNPREFIXED_MARK} return { ${VERDICT.applied} }`, [mark], header).then(
     (reply) => repliesOf(claim, reply),
     (error: unknown) => messageOf(error).startsWith('NOPERM') || failed(error),
   );
   return run(SCRIPT, prefixed);
+}
+
+/**
+ * Returns the key for the ID of a call, or no key if the call has no commands and so is idempotent. The key has the hash tag
+ * of the mark, or else that of the first command, which Redis Cluster requires to be in the mark's slot.
+ */
+function callKeys(mark: string, [firstKey]: readonly (string | Buffer)[]): readonly string[] {
+  if (firstKey === undefined) return [];
+  const tag = HASH_TAG.test(mark) ? '' : (HASH_TAG.exec(String(firstKey))?.[1] ?? '');
+  return [`${mark}:call:${tag}${randomUUID()}`];
 }
 
 /** Returns the commands' replies from a script's reply, or throws if the script refused to run them. */
@@ -118,8 +151,10 @@ function repliesOf(claim: Claim, reply: unknown): readonly unknown[] {
     throw outcomeUnknown('the Redis client returned no reply: use a client that returns promises');
   const [verdict, ...replies]: readonly unknown[] = reply;
   // Convert with Number, because some Redis clients are configured to return integers as strings.
-  if (Number(verdict) === 1) return replies;
-  if (Number(verdict) === 0) throw fencedOff(claim, replies[0]);
+  if (Number(verdict) === VERDICT.applied) return replies;
+  if (Number(verdict) === VERDICT.stale) throw fencedOff(claim, replies[0]);
+  if (Number(verdict) === VERDICT.repeated)
+    throw outcomeUnknown('the Redis client resent the call after a lost reply: the commands did not run again');
   throw invalidArgument(
     `${String(replies[0])} has several keys, and this client puts its prefix before the first one only`,
   );

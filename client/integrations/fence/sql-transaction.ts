@@ -14,19 +14,16 @@ export interface FencedTransactionOptions {
   readonly isolationLevel?: IsolationLevel | undefined;
   /**
    * If the claim is blocked for a second, terminates the sessions whose open transactions have claimed this fence with a
-   * lower token. Those transactions must have this option too. PostgreSQL only. Default: false, so a paused former holder
-   * blocks the claim until it resumes.
+   * lower token. With `false`, a transaction neither evicts nor can be evicted. Default: on for PostgreSQL, if the
+   * connection can use advisory locks. With `true`, the call fails on MySQL and without advisory locks.
    */
   readonly evictStale?: boolean | undefined;
 }
 
 /** Validates the options. The isolation level is then a fixed SQL keyword, so a statement can safely include it. */
 export function checkTransactionOptions(method: string, options: FencedTransactionOptions): void {
-  if (typeof options !== 'object' || options === null)
-    throw invalid(`the options of ${method} must be an object`, options);
   checkOptions(method, options, { isolationLevel: true, evictStale: true });
-  const { isolationLevel: level, evictStale } = options;
-  if (typeof (evictStale ?? false) !== 'boolean') throw invalid('evictStale must be a boolean', evictStale);
+  const level = options.isolationLevel;
   if (level === undefined || ISOLATION_LEVELS.includes(level)) return;
   throw invalid(`isolationLevel must be one of '${ISOLATION_LEVELS.join("', '")}'`, level);
 }

@@ -30,7 +30,7 @@ export async function createFences(pool: SqlPool): Promise<void> {
  * `quorate_claim` of `postgresFenceSql` in its transaction instead.
  *
  * If the grant is lost, the claim and all writes roll back without waiting for `body`, and `tx` rejects further statements. The call
- * still settles only after `body`. A paused process cannot end its transaction: see the option `evictStale`.
+ * still settles only after `body`. On PostgreSQL, the next holder ends the transaction of a paused process: see `evictStale`.
  *
  * Errors from `body` or from the database before the COMMIT are rethrown after a rollback. The call also rejects with:
  * - INVALID_ARGUMENT for a wrong argument or option. Nothing was written.
@@ -82,8 +82,8 @@ export async function fenced<Result>(
       return await run(new MysqlTransaction(connection, level), connection);
     }
     const connection = await checkOut(pool.connect(), loss);
-    if (evictStale) return await run(new EvictingTransaction(pool, connection, level, deps.logger), connection);
-    return await run(new PgTransaction(pool, connection, level), connection);
+    if (evictStale === false) return await run(new PgTransaction(pool, connection, level), connection);
+    return await run(new EvictingTransaction(pool, connection, options, deps.logger), connection);
   } finally {
     loss.close();
   }

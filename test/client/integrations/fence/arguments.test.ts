@@ -33,10 +33,7 @@ describe('quorate/fence', () => {
     ['claim of fencingHeader', (wrong) => fence.fencingHeader(wrong)],
     ['header object of claimOf', (wrong) => fence.claimOf(wrong, 'n')],
     ['request of requestClaim', (wrong) => fence.requestClaim(wrong)],
-    [
-      'option of fenceRequests',
-      (wrong) => new Promise((_, next) => fence.fenceRequests(wrong)({} as never, {} as never, next)),
-    ],
+    ['option of fenceRequests', (wrong) => fence.fenceRequests(wrong)],
   ])('rejects a wrong %s with INVALID_ARGUMENT', async (_what, call) => {
     for (const wrong of WRONG) {
       const result = Promise.resolve().then(() => call(wrong as never));
@@ -51,7 +48,19 @@ describe('quorate/fence', () => {
     await expect(fence.fenced({ getConnection: pool.connect }, claim, body, { evictStale: true })).rejects.toThrow(
       'needs PostgreSQL',
     );
-    await expect(fence.fenced(pool, claim, body, { evictStale: 'no' as never })).rejects.toThrow('boolean, not "no"');
+    await expect(fence.fenced(pool, claim, body, { evictStale: 'no' as never })).rejects.toThrow(
+      'true or false, not "no"',
+    );
+  });
+
+  it.each<[string, (options: never) => unknown]>([
+    ['fenced', (options) => fence.fenced(pool, claim, body, options)],
+    ['postgresSink', (options) => fence.postgresSink(pool, body, options)],
+    ['fenceRequests', (options) => fence.fenceRequests(options)],
+  ])('rejects a misspelled option and a lock as the options of %s', async (name, call) => {
+    const callWith = async (options: object) => call(options as never);
+    await expect(callWith({ evict: true })).rejects.toThrow(`${name} has no option "evict"`);
+    await expect(callWith(grant)).rejects.toThrow('not a lock');
   });
 
   it('accepts a mock pool that creates each method when it is first read', async () => {

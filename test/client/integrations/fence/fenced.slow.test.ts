@@ -1,7 +1,7 @@
 /** Tests the order of operations in `fenced` and `fencedRedis`, with fake connections that record their calls. */
 import { createPool } from 'mysql2';
 import { Client } from 'pg';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   type Claim,
   createFences,
@@ -94,9 +94,23 @@ describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () =>
   it('checks the lock before connecting and before COMMIT, and writes the token before any data (PostgreSQL)', async () => {
     const trace = new Trace();
     expect(await fenced(new PgFake(trace), trace.claim(), body(trace))).toBe('result');
-    const before = ['assertHeld', 'connect', 'assertHeld', 'BEGIN', 'SAVEPOINT', 'INSERT'];
-    expect(trace.events).toEqual([...before, 'body', 'assertHeld', 'RELEASE', 'COMMIT', 'release']);
+    const before = ['assertHeld', 'connect', 'assertHeld', 'BEGIN', 'SAVEPOINT', 'SELECT', 'INSERT', 'SELECT'];
+    expect(trace.events).toEqual([...before, 'body', 'assertHeld', 'RELEASE', 'SELECT', 'COMMIT', 'release']);
   });
+
+  it.each(['42883', '42501', '0A000'])(
+    'claims without eviction if the advisory locks fail with %s, and tries them once per pool',
+    async (code) => {
+      const trace = new Trace('SELECT', Object.assign(new Error('no advisory locks'), { code }));
+      const pool = new PgFake(trace);
+      const plain = ['BEGIN', 'SAVEPOINT', 'INSERT', 'body', 'assertHeld', 'RELEASE', 'COMMIT', 'release'];
+      await fenced(pool, trace.claim(), body(trace));
+      expect(trace.events.splice(0).slice(5)).toEqual(['SELECT', 'ROLLBACK', ...plain]);
+      await fenced(pool, trace.claim(), body(trace));
+      expect(trace.events.slice(3)).toEqual(plain);
+      await expect(fenced(pool, trace.claim(), body(trace), { evictStale: true })).rejects.toMatchObject({ code });
+    },
+  );
 
   it('verifies before COMMIT that the lock is held and the MySQL transaction is still open', async () => {
     const trace = new Trace();
@@ -107,8 +121,8 @@ describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () =>
 
   it.each([
     { fails: 'BEGIN', rest: ['ROLLBACK', 'release'] },
-    { fails: 'INSERT', rest: ['ROLLBACK', 'release'] },
-    { fails: 'body', rest: ['ROLLBACK', 'release'] },
+    { fails: 'INSERT', rest: ['ROLLBACK', 'SELECT', 'ROLLBACK', 'release'] },
+    { fails: 'body', rest: ['ROLLBACK', 'SELECT', 'ROLLBACK', 'release'] },
     { fails: 'connect', rest: [] },
   ])('rethrows an error from the step $fails, and never commits', async ({ fails, rest }) => {
     const trace = new Trace(fails);
@@ -128,8 +142,8 @@ describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () =>
       return answer;
     };
     expect(await fenced(pool, trace.claim(), body(trace))).toBe('result');
-    const attempt = ['assertHeld', 'BEGIN', 'SAVEPOINT', 'INSERT', 'ROLLBACK'];
-    expect(trace.events.slice(2, 13)).toEqual([...attempt, ...attempt, 'assertHeld']);
+    const attempt = ['assertHeld', 'BEGIN', 'SAVEPOINT', 'SELECT', 'INSERT', 'ROLLBACK', 'SELECT', 'ROLLBACK'];
+    expect(trace.events.slice(2, 19)).toEqual([...attempt, ...attempt, 'assertHeld']);
     conflicts = Infinity;
     await expect(fenced(pool, trace.claim(), body(trace))).rejects.toBe(conflict);
     expect(trace.events.slice(-2)).toEqual(['ROLLBACK', 'release']);
@@ -266,7 +280,7 @@ class RedisFake {
   }
 
   async sendCommand(args: (string | Buffer)[]): Promise<unknown> {
-    this.#trace.note([args[0], ...args.slice(2)].join(' '));
+    this.#trace.note([args[0], ...args.slice(2)].join(' ').replace(/[\da-f-]{36}/, 'ID'));
     return this.#reply;
   }
 }
@@ -276,7 +290,7 @@ describe('fencedRedis() (Redis commands guarded by a fencing token)', () => {
     const trace = new Trace();
     const commands = [['SET', 'k', 'v'] as const, ['DEL', 'l'] as const];
     expect(await fencedRedis(new RedisFake(trace, [1, 'OK', 1]), trace.claim(), commands)).toEqual(['OK', 1]);
-    expect(trace.events).toEqual(['assertHeld', 'EVAL 3 fence:n k l 5 fence:n 2 SET v 1 DEL']);
+    expect(trace.events).toEqual(['assertHeld', 'EVAL 4 fence:n k l fence:n:call:ID 5 fence:n 2 SET v 1 DEL']);
   });
 
   it.each([
@@ -337,12 +351,19 @@ describe('fencedRedis() (Redis commands guarded by a fencing token)', () => {
     const trace = new Trace();
     const set = (value: unknown): readonly RedisCommand[] => [['SET', 'k', value as string]];
     await fencedRedis(new RedisFake(trace, [1, 'OK']), trace.claim(), set(7));
-    expect(trace.events).toEqual(['assertHeld', 'EVAL 2 fence:n k 5 fence:n 2 SET 7']);
+    expect(trace.events).toEqual(['assertHeld', 'EVAL 3 fence:n k fence:n:call:ID 5 fence:n 2 SET 7']);
     for (const value of [undefined, null, {}]) {
       const refused = fencedRedis(new RedisFake(trace, [1]), trace.claim(), set(value));
       await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
     }
     expect(trace.events).toHaveLength(2);
+  });
+
+  it('rejects with OUTCOME_UNKNOWN if the reply arrives after the ID of the call has expired', async () => {
+    const now = vi.spyOn(performance, 'now').mockReturnValue(0);
+    onTestFinished(() => now.mockRestore());
+    const slow = { sendCommand: async () => (now.mockReturnValue(300_000), [1, 1]) };
+    await expect(fencedRedis(slow, new Trace().claim(), [['INCR', 'k']])).rejects.toThrow('may have run twice');
   });
 
   it('rejects with OUTCOME_UNKNOWN if the driver returns no reply', async () => {

@@ -7,6 +7,9 @@ import { createDeferred } from '../../../../common/deferred.js';
 import { startCluster, startWithClients, waitFor } from '../../fixture.js';
 import { runOneItem } from '../../recipes/contract/worker-rows.js';
 
+/** Returns the first words of a query. One that ends with a ROLLBACK counts as that statement. */
+const kindOf = (text: string): string => (text.endsWith('ROLLBACK') ? 'ROLLBACK' : (/\w+( TO)?/.exec(text)?.[0] ?? ''));
+
 /** Queues statements as `pg` does. The step `blocked` waits for `unblock`. */
 function fakePool(blocked = 'body', canEnd = true) {
   const events: string[] = [];
@@ -23,7 +26,7 @@ function fakePool(blocked = 'body', canEnd = true) {
     release,
     ...(canEnd && { end: () => undefined }),
     query(text: string) {
-      queue = queue.then(() => step(/\w+( TO)?/.exec(text)?.[0] ?? ''));
+      queue = queue.then(() => step(kindOf(text)));
       return queue.then(() => ({ rows: [{}], command: '' }));
     },
   };
@@ -94,7 +97,7 @@ describe('fenced in an outage', () => {
   it.each([
     { step: 'connect', outageGrace: 0, before: ['GRANT_LOST'], after: ['release'] },
     { step: 'BEGIN', outageGrace: 0, before: ['GRANT_LOST'], after: ['ROLLBACK', 'release'] },
-    { step: 'INSERT', outageGrace: 0, before: ['GRANT_LOST'], after: ['ROLLBACK', 'release'] },
+    { step: 'INSERT', outageGrace: 0, before: ['GRANT_LOST'], after: ['SELECT', 'ROLLBACK', 'release'] },
     { step: 'UPDATE', outageGrace: 0, before: [], after: ['ROLLBACK TO', 'destroy', 'GRANT_LOST'] },
     { step: 'RELEASE', outageGrace: 0, before: [], after: ['release', 'committed'] },
     { step: 'body', outageGrace: 60_000, before: [], after: ['UPDATE', 'RELEASE', 'release', 'committed'] },
@@ -110,7 +113,7 @@ describe('fenced in an outage', () => {
     pool.unblock();
     await cluster.advance(1);
     expect(pool.later()).toEqual([...before, ...after]);
-    expect(warn.mock.calls.join().includes('evictStale: true')).toBe(['BEGIN', 'INSERT'].includes(step));
+    expect(warn.mock.calls.join().includes('has waited')).toBe(['BEGIN', 'INSERT'].includes(step));
   });
 });
 

@@ -57,7 +57,7 @@ export function testLoss(open: (size: number) => SqlPool, options?: FencedTransa
 
   it('warns of a claim that a holder without evictStale blocks, and ends the claim at its own loss', async () => {
     const [pool, name] = [open(2), crypto.randomUUID()];
-    const old = startHolder(pool, name, 1);
+    const old = startHolder(pool, name, 1, { evictStale: false });
     await old.entered;
     const blocked = startHolder(pool, name, 3, options);
     await blocked.warns(name);

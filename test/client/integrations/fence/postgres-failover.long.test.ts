@@ -9,11 +9,11 @@ import { startHolder, testLoss } from './lost-holder.js';
 import { createRegisters, openPool } from './postgres-register.js';
 import { unheld } from './two-holders.js';
 
-const EVICT = { evictStale: true };
 const TERMINATED = { code: '57P01' };
 
-describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', () => {
+describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('failover of a PostgreSQL fence', () => {
   const port = useDatabase('postgres');
+  const bouncer = useDatabase('pgbouncer', port);
   const pools: Pool[] = [];
   let name = '';
   const open = (config: PoolConfig = {}): Pool => {
@@ -21,7 +21,7 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
     pools.push(pool);
     return pool;
   };
-  const start = (token: number, config?: PoolConfig) => startHolder(open(config), name, token, EVICT);
+  const start = (token: number, config?: PoolConfig) => startHolder(open(config), name, token);
   const hold = async (token: number, config?: PoolConfig) => {
     const holder = start(token, config);
     return { ...holder, tx: await holder.entered };
@@ -58,7 +58,7 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
   beforeEach(() => void (name = crypto.randomUUID()));
   afterEach(() => Promise.all(pools.splice(0).map((pool) => pool.end())));
 
-  describe.each([{}, EVICT])('with the options %o', (options) => {
+  describe.each([{}, { evictStale: false }])('with the options %o', (options) => {
     testLoss((max) => open({ max }), options);
   });
 
@@ -69,7 +69,7 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
   ] as const)('evicts at %s the token %d for %d', async (isolationLevel, lower, higher) => {
     const old = await hold(lower);
     await old.tx.query('INSERT INTO registers VALUES ($1, 1)', [name]);
-    const next = startHolder(open(), name, higher, { ...EVICT, isolationLevel });
+    const next = startHolder(open(), name, higher, { isolationLevel });
     await (await next.entered).query('INSERT INTO registers VALUES ($1, 2)', [name]);
     await next.warns('evictStale terminated');
     expect([await next.finish(), await old.finish()]).toMatchObject(['committed', TERMINATED]);
@@ -85,11 +85,16 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
     expect(await old.finish()).toMatchObject({ code: 'GRANT_LOST' });
   });
 
+  it('evicts behind PgBouncer', async () => {
+    const old = await hold(1, { port: bouncer() });
+    expect([await start(2, { port: bouncer() }).finish(), await old.finish()]).toMatchObject(['committed', TERMINATED]);
+  });
+
   it('spares other names, schemas and databases', async () => {
     const others = [
       start(1, { database: 'twin' }),
       start(1, { options: '-c search_path=aside' }),
-      startHolder(open(), 'x', 1, EVICT),
+      startHolder(open(), 'x', 1),
     ];
     await Promise.all(others.map(({ entered }) => entered));
     const old = await hold(1);
@@ -107,7 +112,7 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
 
   it("spares a migration on a former holder's connection, and keeps the connection's timeouts", async () => {
     const pool = open({ lock_timeout: 120_000 });
-    const shown = await fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query('SHOW lock_timeout'), EVICT);
+    const shown = await fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query('SHOW lock_timeout'));
     expect(shown.rows).toEqual([{ lock_timeout: '2min' }]);
     await pool.query('BEGIN; LOCK TABLE fences');
     expect(await start(2, { statement_timeout: 2_000 }).finish()).toMatchObject({ code: '55P03' });
@@ -118,14 +123,16 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
     const config = { options: '-c role=owners', lock_timeout: 2_000 };
     const old = await hold(1, config);
     const claim = { name, grant: unheld(2) };
-    const shown = await fenced(open(config), claim, (tx) => tx.query('SHOW role'), EVICT).catch(String);
+    const shown = await fenced(open(config), claim, (tx) => tx.query('SHOW role')).catch(String);
     expect([shown, await old.finish()]).toMatchObject([{ rows: [{ role: 'owners' }] }, TERMINATED]);
   });
 
-  it('waits longer than query_timeout behind a healthy transaction', async () => {
+  it('waits longer than query_timeout behind a healthy transaction only with evictStale: true', async () => {
     const old = await hold(1);
-    const same = start(1, { query_timeout: 5_000 });
-    await old.tx.query('SELECT pg_sleep(7)');
+    const same = startHolder(open({ query_timeout: 5_000 }), name, 1, { evictStale: true });
+    const limited = start(1, { query_timeout: 5_000 });
+    expect(await limited.finish()).toMatchObject({ code: '55P03' });
+    await old.tx.query('SELECT pg_sleep(2)');
     expect([await old.finish(), await same.finish()]).toEqual(['committed', 'committed']);
   });
 
@@ -140,6 +147,34 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
     const next = start(2, { user: 'other' });
     await next.warns('grant pg_signal_backend');
     expect([await old.finish(), await next.finish()]).toEqual(['committed', 'committed']);
+  });
+
+  it.each([
+    'FUNCTION pg_advisory_xact_lock_shared(int, int)',
+    'FUNCTION pg_advisory_xact_lock(int, int)',
+    'TABLE pg_locks',
+  ])('waits and commits without the permission for the %s, unless evictStale is true', async (object) => {
+    const admin = open({ user: 'postgres', database: 'twin' });
+    await admin.query(`REVOKE ALL ON ${object} FROM PUBLIC`);
+    try {
+      const old = await hold(1, { database: 'twin' });
+      const required = startHolder(open({ database: 'twin' }), name, 2, { evictStale: true });
+      expect(await required.finish()).toMatchObject({ code: '42501' });
+      const next = start(2, { database: 'twin' });
+      await next.warns('which this connection cannot use');
+      expect([await old.finish(), await next.finish()]).toEqual(['committed', 'committed']);
+    } finally {
+      await admin.query(`GRANT ${object.startsWith('TABLE') ? 'SELECT' : 'EXECUTE'} ON ${object} TO PUBLIC`);
+    }
+  });
+
+  it('evicts after a call that preceded the creation of the table', async () => {
+    const pool = open({ options: '-c search_path=later' });
+    expect(await startHolder(pool, name, 1).finish()).toMatchObject({ code: '42P01' });
+    await open({ user: 'postgres' }).query('CREATE SCHEMA later AUTHORIZATION app');
+    await createFences(pool);
+    const old = await hold(1, { options: '-c search_path=later' });
+    expect([await startHolder(pool, name, 2).finish(), await old.finish()]).toMatchObject(['committed', TERMINATED]);
   });
 
   it("evicts holders that run the guide's SQL, including one that waits for the row", async () => {
@@ -163,7 +198,7 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
     const [pool, evictor] = [open(), open()];
     const { rows } = await pool.query('SELECT pg_backend_pid() AS pid');
     await evictor.query("SELECT pg_advisory_lock(hashtext('quorate fence exit'), $1)", [rows[0].pid]);
-    const ending = fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query(sql), EVICT).catch(String);
+    const ending = fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query(sql)).catch(String);
     await untilBlocked();
     await evictor.query('SELECT pg_advisory_unlock_all()');
     await ending;
@@ -173,7 +208,7 @@ describe.skipIf(!requireDatabase('postgres'))('failover of a PostgreSQL fence', 
   it('evicts for postgresSink', async () => {
     const old = await hold(1);
     const grant = { ...unheld(2), signal: new AbortController().signal };
-    expect(await postgresSink(open(), () => undefined, EVICT).load({ name, grant })).toBe(0);
+    expect(await postgresSink(open(), () => undefined).load({ name, grant })).toBe(0);
     expect(await old.finish()).toMatchObject(TERMINATED);
   });
 });

@@ -224,7 +224,7 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('postgresFenceSql', (
       expect(Object.values((await pool.query('SHOW idle_in_transaction_session_timeout')).rows[0])).toEqual(['0']);
     });
 
-    it.each([{}, { evictStale: true }])('accepts the claims of fenced and postgresSink with %o', async (options) => {
+    it.each([{}, { evictStale: false }])('accepts the claims of fenced and postgresSink with %o', async (options) => {
       const held = { name: 'account/1', grant: { ...unheld(5), signal: new AbortController().signal } };
       await fence.fenced(pool, held, (tx) => tx.query(DEPOSIT), options);
       await fence.createFeedCursors(pool);

@@ -94,15 +94,15 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
       LOST,
     );
     const twice = 'CREATE TABLE t (id int UNIQUE INITIALLY DEFERRED); INSERT INTO t VALUES (1), (1)';
-    const refused = fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query(twice), { evictStale: true });
+    const refused = fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query(twice));
     await expect(refused).rejects.toMatchObject({ code: 'ROLLED_BACK' });
     expect(await startHolder(pool, name, 1).finish()).toBe('committed');
   });
 
   it.each([
+    { kind: 'late, without evictStale', config: {}, options: { evictStale: false } },
     { kind: 'late', config: {}, options: {} },
-    { kind: 'late, with evictStale', config: {}, options: { evictStale: true } },
-    { kind: 'dropped by query_timeout', config: { query_timeout: 3_000 }, options: { evictStale: true } },
+    { kind: 'dropped by query_timeout', config: { query_timeout: 3_000 }, options: {} },
   ])("keeps a wrapper's only connection usable if the ROLLBACK is $kind", async ({ config, options }) => {
     const only = await open(config).connect();
     only.release();
@@ -134,7 +134,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
   });
 
   it('cancels the blocked claim of a lost lock, so that the pool can end', async () => {
-    const old = startHolder(open(), name, 1);
+    const old = startHolder(open(), name, 1, { evictStale: false });
     await old.entered;
     const admin = open();
     const pool = openPool(port(), { max: 1, application_name: name });
@@ -172,13 +172,13 @@ describe.skipIf(!requireDatabase('postgres'))('fenced', () => {
   });
 
   it.each(['loss', 'query_timeout'])('leaves no session behind when a %s ends a blocked claim', async (cause) => {
-    const old = startHolder(open(), name, 1);
+    const old = startHolder(open(), name, 1, { evictStale: false });
     await old.entered;
     const admin = open();
     const pool = open({ application_name: name, ...(cause !== 'loss' && { query_timeout: 4_000 }) });
     const sessions = async (filter = 'true') =>
       (await admin.query(`SELECT FROM pg_stat_activity WHERE application_name = $1 AND ${filter}`, [name])).rowCount;
-    const blocked = startHolder(pool, name, 2);
+    const blocked = startHolder(pool, name, 2, { evictStale: false });
     if (cause === 'loss') {
       await expect.poll(() => sessions("wait_event_type = 'Lock'")).toBe(1);
       blocked.lose();

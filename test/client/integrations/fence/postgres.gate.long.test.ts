@@ -99,7 +99,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
     [{ isolationLevel: 'serializable; SELECT 1' }, 'serializable; SELECT 1'],
     [{ isolationLevel: 4n }, 'not 4'],
     [{ isolation: 'serializable' }, 'has no option'],
-    ['snapshot', 'snapshot'],
+    ['snapshot', 'must be an object, not a string'],
     [null, 'null'],
   ])('rejects %o as an isolationLevel option before it connects', async (options, named) => {
     const unused = open();

@@ -85,7 +85,8 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis()', () => {
       await fencedRedis(redis, claim(2), [['SET', '{n}k', 'new']]);
       await expect(fencedRedis(redis, claim(1), [['SET', '{n}k', 'old']])).rejects.toMatchObject(stale);
       expect(await redis.get('{n}k')).toBe('new');
-      expect(await storedKeys()).toEqual([`${keyPrefix}fence:{n}`, `${keyPrefix}{n}k`]);
+      const id = expect.stringContaining(`${keyPrefix}fence:{n}:call:`);
+      expect(await storedKeys()).toEqual([`${keyPrefix}fence:{n}`, id, `${keyPrefix}{n}k`]);
     });
 
     it('accepts a binary prefix', async () => {
@@ -153,7 +154,8 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis()', () => {
     await high.cluster('SETSLOT', slot, 'IMPORTING', await low.cluster('MYID'));
     await low.cluster('SETSLOT', slot, 'MIGRATING', await high.cluster('MYID'));
     await low.call('MIGRATE', host, shards[1](), 'fence:{n}', 0, 60_000);
-    await expect(fencedRedis(redis, claim(1), [['SET', '{n}k', 'stale']])).rejects.toThrow('non local key');
+    await expect(fencedRedis(redis, claim(1), [['SET', '{n}k', 'stale']])).rejects.toThrow('TRYAGAIN');
+    await expect(fencedRedis(redis, claim(1), [])).rejects.toThrow('non local key');
     expect(await low.get('app:{n}k')).toBe('kept');
   });
 

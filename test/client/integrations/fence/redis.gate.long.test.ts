@@ -102,6 +102,21 @@ describe.skipIf(!requireDatabase('redis'))('a Redis write guarded by a fencing t
       expect(await plainly(redis, ['GET', name])).toBe('text');
     });
 
+    it.each([1, 2])('runs a resent call once, and rejects with OUTCOME_UNKNOWN if the mark is %d', async (mark) => {
+      const register = await openRegister(redis);
+      const { name } = register;
+      const resending = {
+        async call(...words: readonly (string | Buffer)[]): Promise<unknown> {
+          await plainly(redis, words.map(String));
+          await register.claimAndRead(mark);
+          return plainly(redis, words.map(String));
+        },
+      };
+      const repeated = fencedRedis(resending, { name, grant: unheld(1) }, [['INCR', name]]);
+      await expect(repeated).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', outcome: 'unknown' });
+      expect(await register.readUnclaimed()).toBe(1);
+    });
+
     it('sends nothing after the lock is lost', async () => {
       const register = await openRegister(redis);
       const grant = {
@@ -138,7 +153,14 @@ describe.skipIf(!requireDatabase('redis'))('a fenced Redis write with the keyPre
       ['SET', 'a', '1'],
       ['RPUSH', 'b', 'x', 'y'],
     ]);
-    expect((await plain.keys('*')).toSorted()).toEqual(['app:a', 'app:b', 'app:fence:n']);
+    expect((await plain.keys('*')).toSorted()).toEqual([
+      'app:a',
+      'app:b',
+      'app:fence:n',
+      expect.stringMatching(/^app:fence:n:call:/),
+    ]);
+    const [id = ''] = await plain.keys('app:fence:n:*');
+    expect(await plain.pttl(id)).toBeGreaterThan(200_000);
   });
 
   it.each<{ command: RedisCommand }>([
@@ -198,6 +220,8 @@ describe.skipIf(!requireDatabase('redis cluster'))('fencedRedis() on Redis Clust
       const scattered = fencedRedis(redis, claim(name, 3), [['SET', 'elsewhere', '1']]);
       await expect(scattered).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
       await fencedRedis(redis, claim(name, 2), []);
+      // The key's hash tag is the whole mark, so both are in one slot.
+      expect(await fencedRedis(redis, claim(driver, 1), [['INCR', `{fence:${driver}}:a`]])).toEqual([1]);
       await (redis instanceof Cluster ? redis.quit() : redis.close());
     },
   );

@@ -31,7 +31,13 @@ export const FENCE_CLIENT_MUTANTS: readonly Mutant[] = [
     hazard: 'A former holder writes after its successor has claimed the fence.',
     test: REDIS_TEST,
     replacements: [
-      { file: REDIS, find: 'if mark and tonumber(mark) > tonumber(ARGV[1]) then return { 0, mark } end', replace: '' },
+      { file: REDIS, find: 'if mark and tonumber(mark) > tonumber(ARGV[1]) then', replace: 'if false then' },
     ],
+  },
+  {
+    name: 'fencedRedis runs a resent call again',
+    hazard: 'After a lost reply, one call applies its commands twice.',
+    test: { file: REDIS_TEST.file, title: 'runs a resent call once' },
+    replacements: [{ file: REDIS, find: 'REFUSE_REPEAT + script', replace: 'script' }],
   },
 ];
