@@ -1,7 +1,8 @@
 /** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
 import { checkProgressTimeout } from '../../api/progress.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
-import { checkMs, invalid } from '../../core/numbers.js';
+import { checkTtl } from '../../core/durations.js';
+import { invalid } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
@@ -75,7 +76,7 @@ export function ClusterCron(name: string, options: CronOptions): JobDecorator<Cr
  */
 export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<FullTerm> {
   checkOptions('@LeaderOnly', options, LEADER_ONLY_OPTIONS);
-  if (options.ttl !== undefined) checkMs('ttl', options.ttl);
+  if (options.ttl !== undefined) checkTtl('ttl', options.ttl);
   reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);

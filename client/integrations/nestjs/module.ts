@@ -90,8 +90,8 @@ export class QuorateModule {
           provide: Connection,
           inject: [OPTIONS, ModulesContainer],
           useFactory(given: WithPasswordFile<QuorateModuleOptions>, modules: ModulesContainer): Connection {
-            setDistance(modules, QuorateModule, Infinity);
-            setDistance(modules, QuorateJobsModule, -Infinity);
+            setHookOrder(modules, QuorateModule, Infinity);
+            setHookOrder(modules, QuorateJobsModule, -Infinity);
             return new Connection(given);
           },
         },
@@ -120,8 +120,7 @@ class Connection implements OnApplicationShutdown {
   #own: Client | undefined;
 
   constructor(options: WithPasswordFile<QuorateModuleOptions>) {
-    if (typeof options !== 'object' || options === null)
-      throw invalid('QuorateModule needs an options object', options);
+    if (options === undefined) throw invalid('QuorateModule needs an options object', options);
     checkOptions('QuorateModule', options, MODULE_OPTIONS);
     const { shutdownTimeout = SHUTDOWN_MS, jobs = true, ...source } = options;
     checkMs('shutdownTimeout', shutdownTimeout);
@@ -151,11 +150,15 @@ const jobsProvider: FactoryProvider<Jobs> = {
 };
 
 /**
- * Sets a module's position in the order of lifecycle hooks. Nest starts modules by descending distance from the root
- * module, and stops them in reverse. Otherwise the order would depend on how the application arranges its imports.
+ * Sets a module's position in the order of lifecycle hooks. Nest starts modules by descending `hooksPriority` (NestJS 12)
+ * and `distance`, and stops them in reverse. Otherwise the order would depend on how the application arranges its imports.
  */
-function setDistance(modules: ModulesContainer, type: Type, distance: number): void {
+function setHookOrder(modules: ModulesContainer, type: Type, rank: number): void {
   const found = [...modules.values()].filter(({ metatype }) => metatype === type);
   if (found.length > 1) throw invalidArgument('QuorateModule is global: call forRoot or forRootAsync only once');
-  for (const module of found) module.distance = distance;
+  for (const module of found) {
+    module.distance = rank;
+    // Nest assigns the priorities after it has created the providers, so the setter must ignore that value.
+    Object.defineProperty(module, 'hooksPriority', { configurable: true, get: () => rank, set() {} });
+  }
 }

@@ -3,7 +3,8 @@ import { CallContext } from '../../api/call-context.js';
 import { checkProgressTimeout } from '../../api/progress.js';
 import { Client } from '../../client.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
-import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
+import { checkTtl } from '../../core/durations.js';
+import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
@@ -47,7 +48,7 @@ const CLIENT = Symbol('the client of @WithLock');
 const locks = new CallContext<Grant>();
 
 /**
- * Runs each call of an async method under the mutex `name`, and rejects like `mutex.run`. If `name` is a function, it
+ * Runs each call of an async method under the mutex `name`, and rejects like `mutex.run`. Concurrent calls wait. If `name` is a function, it
  * receives the arguments of the call. The class may have any scope, but Nest must instantiate it.
  *
  * @example
@@ -63,13 +64,12 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   checkOptions('@WithLock', options, WITH_LOCK_OPTIONS);
   const { timeout = TIMEOUT_MS } = options;
   checkMs('timeout', timeout);
-  if (options.ttl !== undefined) checkMs('ttl', options.ttl);
+  if (options.ttl !== undefined) checkTtl('ttl', options.ttl);
   reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
   checkProgressTimeout(options.progressTimeout);
-  checkBoolean('waitForRelease', options.waitForRelease ?? true);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

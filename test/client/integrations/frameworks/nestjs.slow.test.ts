@@ -166,6 +166,20 @@ describe('the NestJS module', () => {
     expect(app.get(Client).state).toBe('closed');
   });
 
+  it('closes the client after the shutdown hook of an earlier global module that does not inject it', async () => {
+    @Global()
+    @Module({})
+    class Tasks {
+      async onApplicationShutdown(): Promise<void> {
+        await app.get(Client).kv.put('last', 'words');
+        events.push('written');
+      }
+    }
+    const app = await cluster.advanceUntil(create({ imports: [Tasks, QuorateModule.forRoot(ownClient)] }));
+    await cluster.advanceUntil(app.close());
+    expect([events, app.get(Client).state]).toEqual([['written'], 'closed']);
+  });
+
   it('logs the name of a job that outlasts shutdownTimeout, and continues the shutdown', async () => {
     class Stuck {
       @LeaderOnly('leader')
@@ -504,7 +518,8 @@ describe('a misconfigured NestJS job', () => {
   const descriptor = { value: async (): Promise<void> => undefined };
   it.each([
     [() => LeaderOnly(''), '@LeaderOnly needs a name, not ""'],
-    [() => LeaderOnly('a', { ttl: 0 }), 'ttl must be above 0'],
+    [() => LeaderOnly('a', { ttl: 30 }), 'ttl must be at least 1000 ms'],
+    [() => WithLock('a', { ttl: 30 }), 'ttl must be at least 1000 ms'],
     [() => LeaderOnly('a', { timeout: 1 } as never), '@LeaderOnly has no option "timeout"'],
     [() => ClusterCron('* * * * *', undefined as never), '@ClusterCron needs { rule, timezone }'],
     [() => ClusterCron('a', { timeZone: 'UTC' } as never), '@ClusterCron has no option "timeZone"'],
@@ -545,6 +560,14 @@ describe('the NestJS decorator @WithLock', () => {
     expect(events.filter((event) => event.endsWith('a'))).toEqual([1, 2, 3].flatMap(() => ['enters a', 'leaves a']));
     expect(events.indexOf('enters b')).toBeLessThan(events.indexOf('leaves a'));
     expect(new Set(tokens.slice(0, 3)).size).toBe(3);
+  });
+
+  it('makes a call wait that arrives while another call of the same instance holds the lock', async () => {
+    const accounts = (await start({ client }, Accounts)).get(Accounts);
+    const first = accounts.change('a', () => sleep(5_000));
+    await until(() => events.length === 1);
+    await cluster.advanceUntil(Promise.all([first, accounts.change('a'), accounts.change('a')]));
+    expect(events).toEqual([1, 2, 3].flatMap(() => ['enters a', 'leaves a']));
   });
 
   it('uses the client of the application that created the provider when two applications share a process', async () => {
