@@ -57,6 +57,8 @@ export function expressRateLimitStore(client: Client, options: RateLimitStoreOpt
 
 function parseSettings(settings: Settings | undefined, users: number): Rule {
   if (settings === undefined || users > 1) throw invalidArgument(`a store belongs to 1 middleware, not to ${users}`);
+  // Earlier versions pass the limit as `max`.
+  if (!('limit' in Object(settings))) throw unsupported('express-rate-limit before version 7');
   if (settings.skipFailedRequests) throw unsupported('skipFailedRequests');
   if (settings.skipSuccessfulRequests) throw unsupported('skipSuccessfulRequests');
   return parseRule(settings.limit, settings.windowMs);

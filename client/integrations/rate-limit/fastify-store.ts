@@ -22,13 +22,16 @@ interface Settings {
   readonly continueExceeding?: boolean;
   readonly exponentialBackoff?: boolean;
   readonly skipOnError?: boolean;
+  readonly onBanReach?: unknown;
   readonly groupId?: string;
   readonly routeInfo?: { readonly method?: string | string[]; readonly url?: string };
 }
 
+const OTHER_VERSION = 'this version of @fastify/rate-limit: install version 10 or 11';
+
 /**
- * Returns a store class for `@fastify/rate-limit`. With `continueExceeding`, `exponentialBackoff` or a positive `ban`,
- * registering that plugin or declaring the route fails with UNSUPPORTED.
+ * Returns a store class for `@fastify/rate-limit` 10 or 11. With an earlier version, `continueExceeding`,
+ * `exponentialBackoff` or a positive `ban`, registering that plugin or declaring the route fails with UNSUPPORTED.
  *
  * @throws INVALID_ARGUMENT for an invalid option, or UNSUPPORTED on etcd.
  */
@@ -41,21 +44,25 @@ export function fastifyRateLimitStore(
   const counter = new HitCounter('fastifyRateLimitStore', client, options);
   return class Store implements FastifyRateLimitStore {
     readonly #scope: string;
-    readonly #failsOpen: boolean;
+    readonly #settings: Settings;
 
     constructor(settings: Settings) {
       const { max, timeWindow, ban = 0 } = settings;
+      if (isBeforeVersion10(settings)) throw unsupported(OTHER_VERSION);
       if (ban > 0) throw unsupported('ban');
       if (settings.continueExceeding) throw unsupported('continueExceeding');
       if (settings.exponentialBackoff) throw unsupported('exponentialBackoff');
       if ('timeWindow' in settings && typeof timeWindow !== 'function') parseRule(max, timeWindow);
       this.#scope = formatScope(settings);
-      this.#failsOpen = settings.skipOnError ?? false;
+      this.#settings = settings;
     }
 
     incr(key: string, done: (error: Error | null, hits?: Hits) => void, window: number, limit: number): void {
-      const count = async (): Promise<Hits> =>
-        counter.hit([this.#scope, key], parseRule(limit, window), this.#failsOpen);
+      const { max, timeWindow, skipOnError } = this.#settings;
+      const count = async (): Promise<Hits> => {
+        if (contradicts(window, timeWindow) || contradicts(limit, max)) throw unsupported(OTHER_VERSION);
+        return counter.hit([this.#scope, key], parseRule(limit, window), skipOnError);
+      };
       count().then((hits) => done(null, hits), done);
     }
 
@@ -63,6 +70,19 @@ export function fastifyRateLimitStore(
       return new Store(settings);
     }
   };
+}
+
+/**
+ * Detects at startup the versions that call `incr` without the window. The plugin passes no version number, but version 8
+ * has `timeWindowInSeconds`, and version 9 has null as the default of `onBanReach`.
+ */
+function isBeforeVersion10(settings: Settings): boolean {
+  return settings.routeInfo === undefined && ('timeWindowInSeconds' in settings || settings.onBanReach === null);
+}
+
+/** Returns whether an argument of `incr` differs from the fixed setting that it should repeat. */
+function contradicts(argument: unknown, setting: unknown): boolean {
+  return typeof setting === 'number' && argument !== setting;
 }
 
 /** Returns a name for the limit that is equal in all processes. */

@@ -74,7 +74,7 @@ export class HitCounter {
 /**
  * Converts the settings of a middleware as its comparison `count > limit` does, which accepts text and fractions.
  *
- * @throws INVALID_ARGUMENT if the limit or the window is not numeric.
+ * @throws INVALID_ARGUMENT if the limit or the window is not numeric, or if the window is too long.
  */
 export function parseRule(givenLimit: unknown, givenWindow: unknown): Rule {
   const isCountOnly = typeof givenLimit === 'function';
@@ -82,10 +82,8 @@ export function parseRule(givenLimit: unknown, givenWindow: unknown): Rule {
   const window = Math.ceil(Number(givenWindow));
   if (Number.isNaN(window)) throw invalid('window must be a number of milliseconds', givenWindow);
   if (Number.isNaN(limit)) throw invalid('limit must be a number', givenLimit);
-  if (window > WINDOW_MS_MAX) {
-    throw invalid(`a rate limit window ends after ${WINDOW_MS_MAX} ms`, givenWindow);
-  }
-  return { limit, window: Math.min(window, WINDOW_MS_MAX), isCountOnly };
+  if (window > WINDOW_MS_MAX) throw invalid(`window must be at most ${WINDOW_MS_MAX} ms (366 days)`, givenWindow);
+  return { limit, window, isCountOnly };
 }
 
 export function unsupported(feature: string): QuorateError {

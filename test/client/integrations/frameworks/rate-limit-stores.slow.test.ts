@@ -19,7 +19,7 @@ import { driveCluster } from './drive.js';
 
 const WINDOW = 60_000;
 const LIMITS = ['2', ' 2 ', '0', '', 2.5, 0.5, -1, 2e9, Number.MAX_SAFE_INTEGER, Infinity, null] as number[];
-const WINDOWS = ['60000', 60_000.5, 400 * 86_400_000, Infinity] as number[];
+const WINDOWS = ['60000', 60_000.5, 366 * 86_400_000] as number[];
 const thrice = async (send: () => Promise<string>): Promise<string[]> => [await send(), await send(), await send()];
 let cluster: TestCluster;
 let client: Client;
@@ -34,6 +34,26 @@ it.each([Number.NaN, 'many'])('the rate limit stores reject the limit %o, which 
   expect(() => express.init({ limit: limit as number, windowMs: WINDOW })).toThrow('limit must be a number');
   const Fastify = fastifyRateLimitStore(client, { name: 'api' });
   expect(() => new Fastify({ max: limit, timeWindow: WINDOW })).toThrow('limit must be a number');
+});
+
+it.each([367 * 86_400_000, Infinity])('the rate limit stores reject the window %o', (window) => {
+  const express = expressRateLimitStore(client, { name: 'api' });
+  expect(() => express.init({ limit: 2, windowMs: window })).toThrow('window must be at most');
+  const Fastify = fastifyRateLimitStore(client, { name: 'api' });
+  expect(() => new Fastify({ max: 2, timeWindow: window })).toThrow('window must be at most');
+});
+
+it('the rate limit stores reject the settings of express-rate-limit 6 and @fastify/rate-limit 8 and 9', () => {
+  const express = expressRateLimitStore(client, { name: 'api' });
+  expect(() => express.init({ max: 2, windowMs: WINDOW } as never)).toThrow('express-rate-limit before version 7');
+  const Fastify = fastifyRateLimitStore(client, { name: 'api' });
+  expect(() => new Fastify({ max: 2, timeWindow: WINDOW, ban: -1, onBanReach: null })).toThrow('version 10 or 11');
+  expect(() => new Fastify({ max: 2, timeWindow: WINDOW, timeWindowInSeconds: 60 })).toThrow('version 10 or 11');
+});
+
+it.each([2, WINDOW])('the Fastify store fails if incr receives the limit %d and a ban instead', async (max) => {
+  const store = new (fastifyRateLimitStore(client, { name: 'api' }))({ max, timeWindow: WINDOW });
+  expect(await new Promise((done) => store.incr('a', done, max, -1))).toMatchObject({ code: 'UNSUPPORTED' });
 });
 
 it.each([
