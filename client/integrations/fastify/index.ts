@@ -1,4 +1,4 @@
-/** The entry point `quorate/fastify`. It needs Fastify 5 or later. */
+/** The entry point `quorate/fastify`. It needs Fastify 5. */
 import type { Client } from '../../client.js';
 import type { Grant } from '../../recipes/locks/grant.js';
 import type { QuorateRouteConfig } from './plugin.js';
