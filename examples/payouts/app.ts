@@ -13,7 +13,7 @@ async function transfer({ id, seller, amount }: Payout, signal: AbortSignal): Pr
   if (!response.ok) throw new Error(`the bank responded with ${response.status}`);
 }
 
-const client = createClient({ name: process.env.NAME ?? hostname(), strictOptions: true }); // reads QUORATE_ENDPOINTS
+const client = createClient({ name: process.env.NAME ?? hostname() }); // reads QUORATE_ENDPOINTS
 const { payOut } = startPayouts(client, openPool(), transfer);
 
 async function handle(route: string): Promise<number> {

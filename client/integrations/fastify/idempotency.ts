@@ -4,6 +4,7 @@ import { createDeferred } from '#common/deferred.js';
 import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
+import { checkTtl } from '../../core/durations.js';
 import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
@@ -23,7 +24,7 @@ export interface IdempotencyOptions {
   readonly scope: (request: FastifyRequest) => string;
   /** Whether a request without the header is rejected with 400. Otherwise it always runs the handler. Default: true. */
   readonly required?: boolean;
-  /** How many ms a response is kept for replay. Default: 24 hours. */
+  /** How many ms a response is kept for replay, at least 1,000. Default: 24 hours. */
   readonly ttl?: number;
   /** How many ms a request waits for the cluster, or for a running request with the same key. Default: 10,000. */
   readonly timeout?: number;
@@ -99,11 +100,13 @@ function settingsFrom(options: IdempotencyOptions): Required<IdempotencyOptions>
   }
   const { scope, required = true, timeout = TIMEOUT_MS, fingerprint = ({ body }): unknown => body } = options;
   checkMs('timeout', timeout);
+  const ttl = ttlOf(options) ?? TTL_MS;
+  checkTtl('ttl', ttl);
   checkBoolean('idempotency.required', required);
   if (typeof fingerprint !== 'function') throw invalid('idempotency.fingerprint must be a function', fingerprint);
   const { replayCookies = false } = options;
   checkBoolean('idempotency.replayCookies', replayCookies);
-  return { scope, required, ttl: ttlOf(options) ?? TTL_MS, timeout, fingerprint, replayCookies };
+  return { scope, required, ttl, timeout, fingerprint, replayCookies };
 }
 
 /** Replays the stored response, or settles like the handler, so that Fastify treats its result and errors as usual. */

@@ -91,7 +91,6 @@ function applyConfig(app: FastifyInstance, client: Client, route: RouteOptions):
   const config = propertyOf(route.config, 'quorate') as QuorateRouteConfig | undefined;
   if (config === undefined) return;
   try {
-    if (typeof config !== 'object' || config === null) throw invalid('config.quorate must be an object', config);
     checkOptions('config.quorate', config, { idempotency: true, rateLimit: true });
     if (!client.isExactlyOnce)
       throw new QuorateError('UNSUPPORTED', { detail: 'config.quorate does not work on etcd' });

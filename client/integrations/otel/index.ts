@@ -1,5 +1,6 @@
 /** The entry point of `@quorate/client/otel`. */
 import { checkMethod } from '../../core/argument-types.js';
+import { checkOptions } from '../../core/option-names.js';
 import type { MeterProvider, Span, TracerProvider } from '@opentelemetry/api';
 import { loadApi } from './api.js';
 import { instrumentCallbacks } from './callbacks.js';
@@ -25,10 +26,11 @@ let ending: Promise<() => void> | undefined;
 /**
  * Enables OpenTelemetry spans and metrics for all clients in this process, and propagates the trace context to the
  * members. Resolves with a function that disables them; until then, further calls return the same function. Rejects
- * with UNSUPPORTED if `@opentelemetry/api` is missing or older than 1.9.
+ * with UNSUPPORTED if `@opentelemetry/api` is missing or older than 1.9, and with INVALID_ARGUMENT for an invalid option.
  */
-export function instrument(options: InstrumentOptions = {}): Promise<() => void> {
-  ending ??= begin(options ?? {}).catch((error: unknown) => {
+export async function instrument(options: InstrumentOptions = {}): Promise<() => void> {
+  checkOptions('instrument', options, { tracerProvider: true, meterProvider: true });
+  ending ??= begin(options).catch((error: unknown) => {
     ending = undefined;
     throw error;
   });
@@ -38,6 +40,7 @@ export function instrument(options: InstrumentOptions = {}): Promise<() => void>
 async function begin({ tracerProvider, meterProvider }: InstrumentOptions): Promise<() => void> {
   const api = await loadApi();
   checkMethod('tracerProvider must be a TracerProvider', tracerProvider ?? api.trace, 'getTracer');
+  checkMethod('meterProvider must be a MeterProvider', meterProvider ?? api.metrics, 'getMeter');
   const tracer = (tracerProvider ?? api.trace).getTracer(NAME);
   const lazyMetric = lazyMetrics(() => meterProvider ?? api.metrics.getMeterProvider(), NAME);
   const unended = new Set<Span>();
