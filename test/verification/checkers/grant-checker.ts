@@ -78,9 +78,7 @@ class ResponseChecker {
       case 'granted':
         return call.kind === 'granted' ? this.#granted(call, answer, endMs) : 'wrong response kind';
       case 'release':
-        return call.kind === 'release'
-          ? this.#released(call.attempt, answer.released, startMs, endMs)
-          : 'wrong response kind';
+        return call.kind === 'release' ? this.#released(call, answer.released, startMs, endMs) : 'wrong response kind';
       case 'owned':
         return 'owner' in call ? this.#owned(call, answer.wasHeld, startMs, endMs) : 'wrong response kind';
       case 'describe':
@@ -139,7 +137,12 @@ class ResponseChecker {
     return life === undefined ? 'the attempt was never granted that token' : checkToken(life, token, slots, endMs);
   }
 
-  #released(attempt: string, released: boolean, startMs: number, endMs: number): string | undefined {
+  #released(
+    { attempt, unlessExtended }: Extract<GrantOperation['call'], { kind: 'release' }>,
+    released: boolean,
+    startMs: number,
+    endMs: number,
+  ): string | undefined {
     const lives = this.#lives.get(attempt) ?? [];
     if (released) {
       const isSo = lives.some(
@@ -147,6 +150,8 @@ class ResponseChecker {
       );
       return isSo ? undefined : 'it was not released then';
     }
+    // A member also spares a holder whose extensions it does not know.
+    if (unlessExtended && lives.some(({ grantedMs = Infinity }) => grantedMs <= endMs)) return undefined;
     const isThere = lives.some(({ begunMs, endedMs = Infinity }) => begunMs < startMs && endedMs > endMs);
     return isThere ? 'the attempt existed throughout the call' : undefined;
   }

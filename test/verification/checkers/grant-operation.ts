@@ -21,7 +21,7 @@ export type GrantCall =
     }
   /** Waits until a queued attempt is granted. `change` is the version in the acquire response. */
   | { readonly kind: 'granted'; readonly attempt: string; readonly name: string; readonly change: number }
-  | { readonly kind: 'release'; readonly attempt: string; readonly to: string }
+  | { readonly kind: 'release'; readonly attempt: string; readonly to: string; readonly unlessExtended?: true }
   | { readonly kind: 'extend'; readonly name: string; readonly owner: string; readonly durationMs: number }
   | { readonly kind: 'releaseOwned'; readonly name: string; readonly owner: string }
   | { readonly kind: 'force'; readonly name: string; readonly token: number }
@@ -92,7 +92,7 @@ export function describeGrantCall(call: GrantCall): string {
     case 'granted':
       return `wait for ${call.attempt} from ${call.change}`;
     case 'release':
-      return `release ${call.attempt}${call.to === '' ? '' : ` to ${call.to}`}`;
+      return `release ${call.attempt}${call.to === '' ? '' : ` to ${call.to}`}${call.unlessExtended ? ' unless extended' : ''}`;
     case 'extend':
       return `extend ${call.name} for ${call.owner} to ${call.durationMs} ms`;
     case 'releaseOwned':

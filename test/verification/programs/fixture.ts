@@ -1,6 +1,15 @@
 /** The parts of hand-written plans, and the product without deliberate bugs. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { isLockLost, isQuorateError, put, reportProgress, whenHeld, workSet } from '../../../client/index.js';
+import {
+  extendLock,
+  isLockLost,
+  isQuorateError,
+  put,
+  releaseLock,
+  reportProgress,
+  whenHeld,
+  workSet,
+} from '../../../client/index.js';
 import { fenced } from '../../../client/integrations/fence/index.js';
 import { testCluster } from '../../../testing/index.js';
 import type { Behavior, Fault, Options, Plan, Recipe } from './plan.js';
@@ -9,6 +18,8 @@ import type { Product } from './product.js';
 export const correct: Product = {
   version: '1.0.0',
   testCluster,
+  extendLock,
+  releaseLock,
   fenced,
   isLockLost,
   isQuorateError,

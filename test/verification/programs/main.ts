@@ -12,8 +12,12 @@ import { shrink as shrinkFindingsPlan } from './findings/shrink.js';
 import type { Plan } from './plan.js';
 import { loadProduct } from './product.js';
 import { type Result, runPlan } from './run.js';
-import { type Runner, shrink } from './shrink.js';
+import { drawPlan as drawSharedPlan, type Plan as SharedPlan, smallerPlans } from './shared-locks/plan.js';
+import { runPlan as runSharedPlan } from './shared-locks/run.js';
+import { reduce, type Runner, shrink } from './shrink.js';
 import type { Finding } from './world.js';
+
+type AnyPlan = Plan | FindingsPlan | SharedPlan;
 
 /** A kind of program, with its own plans and checks. */
 interface Family<Shape> {
@@ -31,6 +35,7 @@ const { values: flags } = parseArgs({
     checkout: { type: 'string' },
     baseline: { type: 'string' },
     findings: { type: 'boolean' },
+    'shared-locks': { type: 'boolean' },
     shrink: { type: 'boolean' },
     timeline: { type: 'boolean' },
   },
@@ -46,6 +51,7 @@ setMaxListeners(0);
 
 const checkout = flags.checkout ?? '.';
 if (flags.findings) await search(await findingsFamily());
+else if (flags['shared-locks']) await search(await sharedLocksFamily());
 else await search(await contractFamily());
 
 async function contractFamily(): Promise<Family<Plan>> {
@@ -64,7 +70,17 @@ async function findingsFamily(): Promise<Family<FindingsPlan>> {
   return { draw: drawFindingsPlan, run: (plan) => runFindingsPlan(product, plan), shrink: shrinkFindingsPlan };
 }
 
-async function search<Shape extends Plan | FindingsPlan>(family: Family<Shape>): Promise<void> {
+async function sharedLocksFamily(): Promise<Family<SharedPlan>> {
+  if (flags.baseline !== undefined) throw new Error('--shared-locks has no --baseline: use --checkout');
+  const product = await loadProduct(checkout);
+  return {
+    draw: drawSharedPlan,
+    run: (plan) => runSharedPlan(product, plan),
+    shrink: (plan, finding, run) => reduce(plan, finding, run, smallerPlans),
+  };
+}
+
+async function search<Shape extends AnyPlan>(family: Family<Shape>): Promise<void> {
   let [done, failed, callbacks] = [0, 0, 0];
   for (; done < seeds && Date.now() < deadline; done += 1) {
     const plan: Shape = flags.plan === undefined ? family.draw(first + done) : JSON.parse(planText(flags.plan));
@@ -78,14 +94,16 @@ async function search<Shape extends Plan | FindingsPlan>(family: Family<Shape>):
   process.exitCode = failed > 0 ? 1 : 0;
 }
 
-async function print<Shape extends Plan | FindingsPlan>(
+async function print<Shape extends AnyPlan>(
   family: Family<Shape>,
   plan: Shape,
   { findings, timeline }: Result,
 ): Promise<void> {
   if (flags.timeline && !flags.shrink) console.log([JSON.stringify(plan), ...timeline].join('\n'));
+  const services: readonly { readonly name: string; readonly recipe: string }[] =
+    'services' in plan ? plan.services : [];
   for (const finding of findings) {
-    const service = plan.services.find(({ name }) => name === finding.service);
+    const service = services.find(({ name }) => name === finding.service);
     const place = service ? ` in ${service.recipe} ${service.name}` : '';
     console.log(`seed ${plan.seed} FAILED ${finding.check}${place}: ${finding.detail}`);
     if (!flags.shrink) continue;

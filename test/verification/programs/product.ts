@@ -3,13 +3,23 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import type { isLockLost, isQuorateError, put, whenHeld, workSet } from '../../../client/index.js';
+import type {
+  extendLock,
+  isLockLost,
+  isQuorateError,
+  put,
+  releaseLock,
+  whenHeld,
+  workSet,
+} from '../../../client/index.js';
 import type { fenced } from '../../../client/integrations/fence/index.js';
 import type { testCluster } from '../../../testing/index.js';
 
 export interface Product {
   readonly version: string;
   readonly testCluster: typeof testCluster;
+  readonly extendLock: typeof extendLock;
+  readonly releaseLock: typeof releaseLock;
   readonly fenced: typeof fenced;
   readonly isLockLost: typeof isLockLost;
   readonly isQuorateError: typeof isQuorateError;

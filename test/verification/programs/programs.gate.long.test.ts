@@ -52,6 +52,13 @@ it('the members report exactly the failing work of the fixed seeds', async () =>
   });
 });
 
+it('the workflows of the fixed seeds never hold their shared expiring lock together', async () => {
+  expect(await programs('--shared-locks', '--seeds', String(SEEDS))).toEqual({
+    code: 0,
+    output: expect.stringContaining(`${SEEDS} seeds, 0 failed`),
+  });
+});
+
 it.each(Object.entries(CHOSEN_PLANS))('the findings are true if %s', async (_, plan) => {
   expect(await programs('--findings', '--plan', JSON.stringify(plan))).toEqual({
     code: 0,

@@ -42,6 +42,18 @@ export const EXPIRING_LOCK_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'expiring lock: a withdrawal ignores an extension',
+    focus: { ...EXPIRING_LOCKS, clients: 'grantClients' },
+    hazard: 'The withdrawal of a timed-out request ends a lock that another process of its owner relies on.',
+    replacements: [
+      {
+        file: 'state/grant/grant-table.ts',
+        find: '{ ...extended, isExtended: true }',
+        replace: '{ ...extended, isExtended: false }',
+      },
+    ],
+  },
+  {
     name: 'expiring lock: a restore keeps the deadline',
     focus: { from: BACKUP_SEEDS.from, isNarrow: true },
     hazard: 'A lock that was extended after the backup ends early.',

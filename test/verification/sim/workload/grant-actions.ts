@@ -17,6 +17,7 @@ const WAITS_MAX = 8;
 /** All clients use these owner IDs for expiring locks. One of them is also that of a client's renewed locks. */
 const ownersOf = ({ client }: GrantContext): readonly string[] => ['x0', 'x0', 'x1', `o${client}`];
 const LEFT_TO_EXPIRE_PERCENT = 60;
+const WITHDRAWN_PERCENT = 50;
 
 export function lockNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, place) => `e${place}`);
@@ -121,6 +122,18 @@ async function take(context: GrantContext, want: Want, mayWait: boolean): Promis
   for (let uses = random.below(USES_MAX + 1); uses > 0; uses -= 1) await use(context, attempt, names, token);
   await context.hold();
   if (chance(random, isExpiring ? LEFT_TO_EXPIRE_PERCENT : mix.forgetPercent)) return;
+  if (isExpiring && chance(random, WITHDRAWN_PERCENT)) {
+    // Another process of the owner may extend the lock of a request whose caller has timed out.
+    if (chance(random, 50))
+      await context.send({
+        kind: 'extend',
+        name: pick(random, names),
+        owner: request.owner,
+        durationMs: pick(random, DURATIONS_MS),
+      });
+    await context.sendWithRetries({ kind: 'release', attempt, to: '', unlessExtended: true });
+    return;
+  }
   const to = chance(random, 25) ? board.next(random, names) : '';
   const released = await context.sendWithRetries({ kind: 'release', attempt, to });
   // The chosen successor may no longer be waiting, so retry without a handoff.

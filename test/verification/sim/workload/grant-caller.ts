@@ -122,7 +122,7 @@ async function send(
       return { kind: 'granted', token: response.token, slots: response.slots, change: response.change };
     }
     case 'release': {
-      const { released } = await grants.release({ kind: 'grantRelease', attempt: call.attempt, to: call.to }, options);
+      const { released } = await grants.release({ ...call, kind: 'grantRelease' }, options);
       return { kind: 'release', released };
     }
     case 'extend': {

@@ -106,8 +106,8 @@ export class ServedGrants {
     return { header: headerFrom(header), place: Number(place), token: Number(token), slots, change: Number(change) };
   }
 
-  async release({ attempt, to }: GrantReleaseCommand, options: RequestOptions) {
-    const request = GrantReleaseRequest.encode({ attempt, to }).finish();
+  async release({ attempt, to, unlessExtended }: GrantReleaseCommand, options: RequestOptions) {
+    const request = GrantReleaseRequest.encode({ attempt, to, unlessExtended }).finish();
     const { header, released } = GrantReleaseResponse.decode(await this.#call('Release', request, options));
     return { header: headerFrom(header), released };
   }

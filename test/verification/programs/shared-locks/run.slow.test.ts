@@ -1,0 +1,10 @@
+import { expect, it } from 'vitest';
+import { correct } from '../fixture.js';
+import { drawPlan } from './plan.js';
+import { runPlan } from './run.js';
+
+it('the programs report two holders if an extension succeeds without the lock', async () => {
+  const product = { ...correct, extendLock: () => Promise.resolve(true) };
+  const { findings } = await runPlan(product, { ...drawPlan(1), members: 1, lostReplies: 0, faults: [] });
+  expect(findings).toMatchObject([{ check: 'two-holders' }]);
+});
