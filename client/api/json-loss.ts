@@ -1,6 +1,9 @@
 /** Serializes values as JSON, and refuses the parts that JSON does not preserve. */
 import { types } from 'node:util';
 
+/** Limits the recursion of `isPlain`, which ends it for a cyclic value too. */
+const PLAIN_DEPTH_MAX = 32;
+
 /** The message names the type and the path of the part. */
 export class JsonLoss extends Error {}
 
@@ -18,6 +21,8 @@ export function stringifyPlain(value: unknown): string {
 }
 
 function stringify(value: unknown, lossOf: LossOf, advice: string): string {
+  // A replacer makes JSON.stringify several times slower.
+  if (isPlain(value, PLAIN_DEPTH_MAX)) return JSON.stringify(value);
   const ancestors: { readonly key: string; readonly object: object }[] = [];
   return JSON.stringify(value, function (this: Record<string, unknown>, key, converted: unknown) {
     while (ancestors.length > 0 && ancestors.at(-1)?.object !== this) ancestors.pop();
@@ -29,6 +34,17 @@ function stringify(value: unknown, lossOf: LossOf, advice: string): string {
     if (typeof converted === 'object' && converted !== null) ancestors.push({ key, object: converted });
     return converted;
   });
+}
+
+/** Returns true only if JSON certainly preserves `value`. */
+function isPlain(value: unknown, depthLeft: number): boolean {
+  if (value === null || typeof value === 'string' || typeof value === 'boolean') return true;
+  if (typeof value !== 'object') return Number.isFinite(value);
+  const prototype = Reflect.getPrototypeOf(value);
+  if (depthLeft === 0 || 'toJSON' in value || (prototype !== Object.prototype && prototype !== Array.prototype))
+    return false;
+  for (const part of Array.isArray(value) ? value : Object.values(value)) if (!isPlain(part, depthLeft - 1)) return false;
+  return true;
 }
 
 function lostContents(converted: unknown): string | undefined {
