@@ -43,7 +43,8 @@ function isPlain(value: unknown, depthLeft: number): boolean {
   const prototype = Reflect.getPrototypeOf(value);
   if (depthLeft === 0 || 'toJSON' in value || (prototype !== Object.prototype && prototype !== Array.prototype))
     return false;
-  for (const part of Array.isArray(value) ? value : Object.values(value)) if (!isPlain(part, depthLeft - 1)) return false;
+  for (const part of Array.isArray(value) ? value : Object.values(value))
+    if (!isPlain(part, depthLeft - 1)) return false;
   return true;
 }
 

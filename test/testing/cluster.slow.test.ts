@@ -19,8 +19,8 @@ const events = (cluster: TestCluster) => cluster.timeline.map((line) => line.rep
 const realDelay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 describe('requests to an in-memory test cluster', () => {
-  it('fail on a misspelled option name if the client has strictOptions enabled', async () => {
-    const client = await (await start({ members: 1 })).connect('a', { strictOptions: true });
+  it('fail on a misspelled option name', async () => {
+    const client = await (await start({ members: 1 })).connect('a');
     await expect(client.kv.get('k', { timeOut: 1 } as object)).rejects.toThrow('has no option "timeOut"');
   });
 

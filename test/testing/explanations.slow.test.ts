@@ -60,15 +60,12 @@ describe('an error that the SDK catches', () => {
 
 it('a seed is untested if faults keep its cron job from ever running', async () => {
   const ran = new Set<number>();
-  const { untestedSeeds } = await explore(
-    { ...OPTIONS, seeds: 12, faults: ['pauseClient'], stepFaults: false },
-    async (cluster) => {
-      cluster.spawn('a', (client) => client.cron('c', EVERY_2_S, () => void ran.add(cluster.seed)));
-      await cluster.advance(9_000);
-    },
-  );
+  const exploring = explore({ ...OPTIONS, seeds: 12, faults: ['pauseClient'], stepFaults: false }, async (cluster) => {
+    cluster.spawn('a', (client) => client.cron('c', EVERY_2_S, () => void ran.add(cluster.seed)));
+    await cluster.advance(9_000);
+  });
+  await expect(exploring).rejects.toThrow('12 of 12 seeds tested nothing');
   expect(ran.size).toBeLessThan(12);
-  expect(untestedSeeds).toBeGreaterThanOrEqual(12 - ran.size);
 });
 
 it('a seed is tested although its application closes a schedule before the first run', async () => {

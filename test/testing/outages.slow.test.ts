@@ -80,8 +80,9 @@ describe('explore with outages', () => {
   });
 
   it('warns if the scenario is shorter than an outage', async () => {
-    const { warnings } = await explore(OUTAGES, (cluster) => cluster.advance(10_000));
-    expect(warnings).toContainEqual(expect.stringContaining('no seed ran until the end of an outage'));
+    await expect(explore(OUTAGES, (cluster) => cluster.advance(10_000))).rejects.toThrow(
+      'Warning: no seed ran until the end of an outage',
+    );
   });
 
   it.each([

@@ -88,8 +88,9 @@ it('a frozen logger receives the warnings of a client, and an incomplete one is 
       this.lines.push(message);
     },
   });
-  const client = await cluster.connect('a', { logger, strictOptions: false });
-  await client.kv.get('key', { colour: 'red' } as object);
+  const client = await cluster.connect('a', { logger });
+  const schedule = await client.cron('c', { rule: '0 3 * * *', timezone: 'UTC' }, () => undefined);
+  await cluster.advanceUntil(schedule.close({ colour: 'red' } as object));
   expect(logger.lines).toEqual([expect.stringContaining('colour')]);
   await expect(cluster.connect('b', { logger: {} as never })).rejects.toThrow('logger has no method debug');
 });

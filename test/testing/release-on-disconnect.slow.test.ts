@@ -12,7 +12,7 @@ const forever = (): Promise<never> => new Promise(() => undefined);
 async function start(options = {}) {
   const cluster = await testCluster(options);
   onTestFinished(() => cluster.close());
-  const holder = await cluster.connect('holder', { strictOptions: true });
+  const holder = await cluster.connect('holder');
   const other = await cluster.connect('other');
   const isFree = async (name = 'a') => (await cluster.advanceUntil(other.mutex(name).tryRun(() => 0))).acquired;
   return { cluster, holder, other, isFree };
@@ -40,7 +40,7 @@ describe.each(Object.entries(RECIPES))('a %s with releaseOnDisconnect', (_, hold
         started.push(name);
         return forever();
       };
-      cluster.spawn(name, (client) => hold(client, work, ON), { strictOptions: true });
+      cluster.spawn(name, (client) => hold(client, work, ON));
       await cluster.advance(1_000);
     }
     cluster.kill('first');

@@ -114,8 +114,10 @@ describe('explore with faults at steps', () => {
     expect((await failureOf({ ...OPTIONS, ...printed }, unfenced())).timeline).toEqual(error.timeline);
   });
 
-  it.each([{ stepFaults: false }, { eventFaults: false }])('places none with %o', async (options) => {
-    expect(await explore({ ...OPTIONS, seeds: 10, ...options }, unfenced())).not.toHaveProperty('faultPoints');
+  it('places none without stepFaults, or without eventFaults', async () => {
+    const options = { ...OPTIONS, seeds: 10 };
+    expect(await explore({ ...options, stepFaults: false }, unfenced())).not.toHaveProperty('faultPoints');
+    await expect(explore({ ...options, eventFaults: false }, unfenced())).rejects.toMatchObject({ code: 'UNTESTED' });
   });
 
   it('counts a shared helper once per caller, and warns until the seeds have tried all points', async () => {
@@ -127,12 +129,9 @@ describe('explore with faults at steps', () => {
         for (const _ of [1, 2, 3]) await helper();
         clearTimeout(setTimeout(() => undefined, 5));
       });
-    expect(await explore({ ...OPTIONS, seeds: 1 }, scenario)).toMatchObject({
-      faultPoints: { reached: 3, tried: 0 },
-      warnings: expect.arrayContaining([
-        expect.stringMatching(/only 0 of 3 fault points.*step-faults.slow.test.ts:\d+/),
-      ]),
-    });
+    await expect(explore({ ...OPTIONS, seeds: 1 }, scenario)).rejects.toThrow(
+      /only 0 of 3 fault points.*step-faults.slow.test.ts:\d+/,
+    );
     expect(await explore({ ...OPTIONS, seeds: 10 }, scenario)).toMatchObject({
       faultPoints: { reached: 3, tried: 3 },
       warnings: [],
@@ -141,7 +140,7 @@ describe('explore with faults at steps', () => {
 
   it('restores the methods of locks', async () => {
     const before = Object.getOwnPropertyDescriptors(Grant.prototype);
-    await explore({ ...OPTIONS, seeds: 1 }, unfenced());
+    await expect(explore({ ...OPTIONS, seeds: 1 }, unfenced())).rejects.toMatchObject({ code: 'UNTESTED' });
     expect(Object.getOwnPropertyDescriptors(Grant.prototype)).toEqual(before);
   });
 });

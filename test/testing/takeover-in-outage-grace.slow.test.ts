@@ -80,7 +80,7 @@ it.each(Object.entries(RECIPES))(
       return never();
     };
     for (const name of ['first', 'second']) {
-      cluster.spawn(name, (client) => hold(client, work), { strictOptions: true });
+      cluster.spawn(name, (client) => hold(client, work));
       await cluster.advance(1_000);
     }
     await stopMembers(cluster, 25_000);

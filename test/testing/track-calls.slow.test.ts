@@ -96,7 +96,7 @@ describe('a dependency from trackCalls', () => {
   });
 
   it('has a fault point before each of two concurrent calls', async () => {
-    const { faultPoints } = await explore({ ...OPTIONS, seeds: 1, faults: ['pauseClient'] }, (cluster) => {
+    const { faultPoints } = await explore({ ...OPTIONS, seeds: 4, faults: ['pauseClient'] }, (cluster) => {
       const store = trackCalls(cluster, new Store());
       return finish(cluster, 'a', () => Promise.all([store.add('x'), store.add('y')]));
     });

@@ -134,7 +134,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       deploy,
       trackCalls,
       testCluster: (options: object) => cluster.track(testCluster(options).then((started) => started.close())),
-      explore: (scenario: () => void) => cluster.track(explore({ seeds: 1, members: 1 }, scenario)),
+      explore: (scenario: () => void) => cluster.track(explore({ seeds: 1, members: 1, faults: [] }, scenario)),
     }),
     calls: ({ cluster, name }) => ({
       deploy: [cluster, name, {}],

@@ -450,11 +450,10 @@ describe.each(column('subscriptions').flatMap(([, own]) => Object.entries(own)))
   });
 });
 
-describe.each(column('writeDate'))('client.%s', (_, writeDate) => {
-  it('refuses to store a value that would fail its schema when read back, if strictOptions is set', async () => {
-    await expect(writeDate(await cluster.connect('strict', { strictOptions: true }))).rejects.toMatchObject({
-      code: 'INVALID_VALUE',
-    });
-    expect((await client.kv.list({ prefix: '' })).entries).toEqual([]);
+describe.each(column('writeDate'))('client.%s', (name, writeDate) => {
+  it('refuses to store a value that would fail its schema when read back', async () => {
+    await expect(writeDate(client)).rejects.toMatchObject({ code: 'INVALID_VALUE' });
+    const stored = (await client.kv.list({ prefix: '' })).entries.map((kv) => kv.text());
+    expect(stored).toEqual(name === 'once' ? [expect.stringContaining('refused this result')] : []);
   });
 });

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { z } from 'zod';
 import { type Client, QuorateError, type Transaction } from '../../../../client/index.js';
 import { asEtcd } from '../../etcd-transport.js';
 import { errorOf, startWithClients } from '../../fixture.js';
@@ -53,7 +52,10 @@ describe('client.once (runs a callback once per key across clients)', () => {
     const tokens: number[] = [];
     const results = await cluster.advanceUntil(
       times(6, (index) =>
-        (index % 2 === 0 ? client : other).once('k', ({ token }) => (tokens.push(token), new Date(index))),
+        (index % 2 === 0 ? client : other).once(
+          'k',
+          ({ token }) => (tokens.push(token), new Date(index).toISOString()),
+        ),
       ),
     );
     expect(tokens).toEqual([expect.any(Number)]);
@@ -63,7 +65,7 @@ describe('client.once (runs a callback once per key across clients)', () => {
     expect(client.stats().sent).toBe(sent + 1);
   });
 
-  it('runs another callback if the last one threw, or its result was invalid or has expired', async () => {
+  it('runs another callback if the last one threw, or its result has expired', async () => {
     const { cluster, client } = await startWithClients();
     expect(
       await errorOf(
@@ -71,22 +73,6 @@ describe('client.once (runs a callback once per key across clients)', () => {
         client.once('k', () => Promise.reject(new Error('failed'))),
       ),
     ).toEqual(new Error('failed'));
-    expect(
-      await errorOf(
-        cluster,
-        client.once('k', () => 1n),
-      ),
-    ).toMatchObject({ code: 'INVALID_VALUE' });
-    expect(
-      await errorOf(
-        cluster,
-        client.once('k', () => 0, { value: z.number().min(1) }),
-      ),
-    ).toMatchObject({
-      code: 'INVALID_VALUE',
-    });
-    const unreadable = client.once('k', () => new Date(0), { value: z.date() });
-    expect(await errorOf(cluster, unreadable)).toMatchObject({ code: 'INVALID_VALUE' });
     await client.once('k', () => undefined, { ttl: 2_000 });
     expect(await client.once('k', () => 2)).toBeUndefined();
     await cluster.advance(4_000);

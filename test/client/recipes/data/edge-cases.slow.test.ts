@@ -6,24 +6,24 @@ import { type TestCluster, testCluster } from '../../../../testing/index.js';
 
 let cluster: TestCluster;
 let client: Client;
-let strict: Client;
+let other: Client;
 let warnings: string[];
 
 beforeEach(async () => {
   warnings = [];
   cluster = await testCluster({ members: 1, stallTimeout: Infinity });
   client = await cluster.connect('app', { logger: { ...silentLogger, warn: (text) => void warnings.push(text) } });
-  strict = await cluster.connect('strict', { strictOptions: true });
+  other = await cluster.connect('other');
 });
 afterEach(() => cluster.close());
 
 describe('client.once (runs a callback once per key across clients)', () => {
   it('returns the result as transformed by the schema, to the first caller and to later ones', async () => {
     const value = z.string().transform((text) => text.length);
-    const first = await strict.once('a', () => 'four', { value });
+    const first = await other.once('a', () => 'four', { value });
     expectTypeOf(first).toEqualTypeOf<number>();
     expect([first, await client.once('a', () => '', { value })]).toEqual([4, 4]);
-    expect(await strict.once('b', () => new Date(5), { value: z.coerce.date() })).toEqual(new Date(5));
+    expect(await other.once('b', () => new Date(5), { value: z.coerce.date() })).toEqual(new Date(5));
   });
 
   it.each([
@@ -31,17 +31,16 @@ describe('client.once (runs a callback once per key across clients)', () => {
     ['Map', new Map()],
     ['NaN', [Number.NaN]],
     ['undefined', [undefined]],
-  ])('warns if a result contains %s, which JSON alters, and rejects with strictOptions', async (type, result) => {
-    expect(await client.once('a', () => result)).toEqual(JSON.parse(JSON.stringify(result)));
-    expect(warnings).toEqual([expect.stringContaining(type)]);
-    await expect(strict.once('b', () => result)).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'unknown' });
-    expect(await strict.kv.get('once/b')).not.toBeNull();
+  ])('refuses a result that contains %s, which JSON alters', async (type, result) => {
+    await expect(client.once('b', () => result)).rejects.toThrow(`does not preserve the ${type}`);
+    await expect(other.once('b', () => result)).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'unknown' });
+    expect(await other.kv.get('once/b')).not.toBeNull();
   });
 
-  it('accepts undefined and plain JSON data as results, even with strictOptions', async () => {
+  it('accepts undefined and plain JSON data as results', async () => {
     const data = { list: [1, null, 'a', true], absent: undefined };
-    expect(await strict.once('a', () => data)).toEqual(data);
-    expect(await strict.once('b', () => undefined)).toBeUndefined();
+    expect(await other.once('a', () => data)).toEqual(data);
+    expect(await other.once('b', () => undefined)).toBeUndefined();
   });
 
   it('does not report a failed call as "not applied" when its callback has already written a key', async () => {
@@ -61,12 +60,6 @@ describe("the SDK's check that a value passes its schema after encoding and deco
     };
     await client.keyspace('k/', { value: z.string(), codec }).put('a', 'abc');
     expect(Buffer.from((await client.kv.get('k/a'))?.value ?? []).toString()).toBe('cba');
-  });
-
-  it('makes queue.add reject a job that the consumer on the same queue object could not read', async () => {
-    const queue = client.queue('q', { value: z.date() });
-    queue.process(() => undefined).catch(() => undefined);
-    await expect(queue.add(new Date())).rejects.toMatchObject({ code: 'INVALID_VALUE' });
   });
 });
 
@@ -134,14 +127,12 @@ describe("the SDK's argument checks", () => {
     ['an unknown mode for invalid entries', (one) => one.keyspace('k/', { value }).list({ invalid: 'skip' } as never)],
     ['a job that a producer cannot read back', (one) => one.queue('q', { value: z.date() }).add(new Date())],
     ['a value that a keyspace cannot read back', (one) => one.keyspace('d/', { value: z.date() }).put('a', new Date())],
-  ])('warn once about a misused argument (%s), or throw if strictOptions is set', async (_, call) => {
-    await call(client);
-    await call(client);
-    expect(warnings).toHaveLength(1);
-    await expect(async () => call(strict)).rejects.toThrow(/^INVALID_/);
+  ])('reject a misused argument (%s)', async (_, call) => {
+    await expect(async () => call(client)).rejects.toThrow(/^INVALID_/);
+    expect(warnings).toEqual([]);
   });
 
-  it.each([undefined, null, {}])('reject %o as the prefix of a keyspace, even without strictOptions', (prefix) => {
+  it.each([undefined, null, {}])('reject %o as the prefix of a keyspace', (prefix) => {
     expect(() => client.keyspace(prefix as never, { value })).toThrow(
       /^INVALID_ARGUMENT.*prefix of a keyspace must be/,
     );
