@@ -9,8 +9,8 @@ import { timeLeft } from '../../calls/waiting.js';
 import { checkObject } from '../../core/argument-types.js';
 import { checkMs } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
-import { withRetries } from '../runtime/retry.js';
+import { invalidArgument, isQuorateError, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
+import { isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
 import { ExpiringGrant } from './expiring-grant.js';
 import { checkOwner, durationOf } from './expiry-options.js';
 import type { Grant } from './grant.js';
@@ -27,6 +27,8 @@ interface Holder extends Pick<GrantEntry, 'attempt' | 'owner'> {
 }
 
 const ATTACH_OPTIONS: NamesOf<ExtendLockOptions> = { owner: true, duration: true, ...CALL_OPTIONS };
+/** A call fails after this many extensions whose result was outdated when it arrived. */
+const OUTDATED_MAX = 3;
 
 /** Implements `Mutex.attach`. One grant must hold all `names`. */
 export async function attachGrant(
@@ -36,28 +38,46 @@ export async function attachGrant(
 ): Promise<Grant | null> {
   checkObject('mutex.attach takes options such as { owner, duration }', options);
   checkOptions('mutex.attach', options, ATTACH_OPTIONS);
-  const { clock, ownedLocks } = deps;
   const { owner, signal, timeout = deps.timeoutMs } = options;
   checkOwner(owner);
   checkMs('timeout', timeout);
   const durationMs = durationOf(options.duration);
-  const [name] = names;
-  if (name === undefined) throw invalidArgument('a multiLock needs at least one name');
-  const left = timeLeft(clock, { signal, timeout }, 1);
-  for (;;) {
-    const holders = await Promise.all(names.map((one) => readHolder(deps, one, left())));
-    const [holder] = holders;
-    if (holder?.owner !== owner || holders.some((other) => other?.token !== holder.token)) return null;
-    const allNames = [...names, ...holder.names.filter((one) => !names.some((own) => own.equals(one)))];
-    const requested = ownedLocks.follow(allNames, owner, durationMs);
-    try {
-      const token = await ownedLocks.sendExtension({ name, owner, durationMs }, requested, left());
-      if (token === 0 || remainingMsOf(clock, requested.validity) === 0) return null;
-      // With another token, the owner has acquired the lock again since the read.
-      if (token === holder.token) return handleOf(deps, { ...holder, names: allNames }, requested.validity);
-    } finally {
-      requested.end();
-    }
+  if (names.length === 0) throw invalidArgument('a multiLock needs at least one name');
+  const left = timeLeft(deps.clock, { signal, timeout }, 1);
+  for (let count = 0; count < OUTDATED_MAX; count += 1) {
+    const grant = await withRetries(deps, { ...left(), retryIf: isUnavailableOrBusy }, (own) =>
+      tryAttach(deps, { names, owner, durationMs }, own),
+    );
+    if (grant !== 'outdated') return grant;
+  }
+  const detail = `the lock had ended ${OUTDATED_MAX} times when its extension by ${durationMs} ms arrived`;
+  throw new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
+}
+
+/** The result is outdated if the duration has passed, or if the owner has acquired the lock again since the read. */
+async function tryAttach(
+  deps: LockDeps,
+  {
+    names,
+    owner,
+    durationMs,
+  }: { readonly names: readonly Buffer[]; readonly owner: string; readonly durationMs: number },
+  options: CallOptions,
+): Promise<Grant | null | 'outdated'> {
+  const { clock, ownedLocks } = deps;
+  const left = timeLeft(clock, options, 1);
+  const holders = await Promise.all(names.map((name) => readHolder(deps, name, options)));
+  const [holder] = holders;
+  if (holder?.owner !== owner || holders.some((other) => other?.token !== holder.token)) return null;
+  const allNames = [...names, ...holder.names.filter((name) => !names.some((own) => own.equals(name)))];
+  const requested = ownedLocks.follow(allNames, owner, durationMs);
+  try {
+    const token = await ownedLocks.sendExtension({ name: names[0] as Buffer, owner, durationMs }, requested, left());
+    if (token === 0) return null;
+    if (token !== holder.token || remainingMsOf(clock, requested.validity) === 0) return 'outdated';
+    return handleOf(deps, { ...holder, names: allNames }, requested.validity);
+  } finally {
+    requested.end();
   }
 }
 
@@ -78,11 +98,11 @@ function handleOf(deps: LockDeps, { names, attempt, owner, token, change }: Hold
 
 /** Returns the holder of `name`, if it holds an expiring lock. */
 async function readHolder(deps: LockDeps, name: Buffer, options: CallOptions): Promise<Holder | undefined> {
-  const { response } = await withRetries(deps, options, (own) =>
-    deps.admin.rpc.read(CoordinationDefinition, 'describe', { name, limit: 1 }, own),
-  ).catch((error: unknown) => {
-    throw isQuorateError(error, 'UNIMPLEMENTED') ? unsupportedByEtcd('mutex.attach') : error;
-  });
+  const { response } = await deps.admin.rpc
+    .read(CoordinationDefinition, 'describe', { name, limit: 1 }, options)
+    .catch((error: unknown) => {
+      throw isQuorateError(error, 'UNIMPLEMENTED') ? unsupportedByEtcd('mutex.attach') : error;
+    });
   const [queue] = response.queues;
   const entry = queue?.granted.find(({ isBar }) => !isBar);
   if (queue === undefined || entry?.remainingMs === undefined) return undefined;

@@ -161,7 +161,8 @@ export class Mutex {
    * does not hold the lock. Any process can call it, to fence writes with the lock and to release it. A client that
    * already has a valid handle gets the same object. The client's default timeout applies.
    *
-   * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, PERMISSION_DENIED, or UNSUPPORTED on etcd.
+   * @throws INVALID_ARGUMENT, DEADLINE_EXCEEDED, PERMISSION_DENIED, GRANT_LOST if `duration` is shorter than a round trip, or
+   * UNSUPPORTED on etcd.
    * @example
    * ```ts
    * const lock = await client.mutex('order/42').attach({ owner: 'checkout-17', duration: 30_000 });

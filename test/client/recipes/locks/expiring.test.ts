@@ -304,6 +304,11 @@ describe('mutex.attach', () => {
     expect([lock.state, isHeld()]).toEqual(['held', true]);
   });
 
+  it('returns no handle if its duration is below a round trip', async () => {
+    await rival.mutex('a').acquire({ duration: 60_000, owner });
+    expect(await resultOf(client.mutex('a').attach({ owner, duration: 1 }))).toBeOneOf([null, withCode('GRANT_LOST')]);
+  });
+
   it('returns null and changes nothing unless the owner holds all names', async () => {
     await rival.mutex('a').acquire({ duration: 1_000, owner });
     await rival.mutex('other owner').acquire({ duration: 1_000 });

@@ -71,6 +71,17 @@ interface Trial {
 /** Runs the call under test and resolves with its result. */
 type Scenario = (trial: Trial) => Promise<unknown>;
 
+/** Attaches to an expiring lock that the rival has acquired before the outage. */
+function attached(mutexOf: (client: Client, name: string) => Recipes['mutex']): Scenario {
+  return async ({ client, rival, name, begin }) => {
+    const expiry = { owner: name, duration: 2 * HOUR_MS };
+    const { token } = await mutexOf(rival, name).acquire(expiry);
+    await begin;
+    const lock = await mutexOf(client, name).attach({ ...expiry, timeout: Infinity });
+    return lock?.token === token;
+  };
+}
+
 /** One scenario per recipe method. The mapped type makes a missing recipe or method a compile error. */
 const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<Recipes[Name]>]: Scenario } } = {
   mutex: {
@@ -78,12 +89,14 @@ const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<
     tryAcquire: alone((client, name) => client.mutex(name).tryAcquire()),
     run: contended((client, name) => client.mutex(name, { keepFor: 1_000 }).run((lock) => lock)),
     tryRun: alone((client, name) => lockOf(client.mutex(name).tryRun((lock) => lock))),
+    attach: attached((client, name) => client.mutex(name)),
   },
   multiLock: {
     acquire: contended((client, name) => client.multiLock([name, `${name}/b`]).acquire()),
     tryAcquire: alone((client, name) => client.multiLock([name, `${name}/b`]).tryAcquire()),
     run: contended((client, name) => client.multiLock([name, `${name}/b`]).run((lock) => lock)),
     tryRun: alone((client, name) => lockOf(client.multiLock([name, `${name}/b`]).tryRun((lock) => lock))),
+    attach: attached((client, name) => client.multiLock([name, `${name}/b`])),
   },
   rwLock: {
     read: alone((client, name) => client.rwLock(name).read()),
