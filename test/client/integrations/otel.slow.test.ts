@@ -257,6 +257,10 @@ it('OpenTelemetry instrumentation is idempotent, and its stop function ends trac
   expect(spans.getFinishedSpans()).toHaveLength(1);
 });
 
+it('instrument() rejects a misspelled option, also while it is active', async () => {
+  await expect(instrument({ traceProvider: tracerProvider } as never)).rejects.toThrow('has no option "traceProvider"');
+});
+
 it('stopping OpenTelemetry instrumentation ends open spans, and does not affect a later instrument() call', async () => {
   const held = await client.mutex('left').acquire();
   const isQueued = nextResponse('grantAcquire');

@@ -183,12 +183,14 @@ describe('the Fastify plugin', () => {
 
   it.each([
     [{ idempotent: true }, 'config.quorate has no option "idempotent"'],
-    [{ idempotency: true }, 'idempotency.scope must be a function'],
+    [{ idempotency: true }, 'the options of idempotency must be an object'],
+    [{ idempotency: {} }, 'idempotency.scope must be a function'],
+    [{ idempotency: { scope: String, ttl: 600 } }, 'ttl must be at least 1000 ms'],
     [{ idempotency: { scope, ttl: -1 } }, 'ttl must be above 0'],
     [{ idempotency: { scope, replayCookies: 1 } }, 'idempotency.replayCookies must be true or false'],
     [{ rateLimit: { limit: 1, window: 100, hook: 'onSend' } }, "hook must be 'onRequest' or 'preHandler'"],
     [{ rateLimit: { max: 1 } }, 'rateLimit has no option "max"'],
-    [{ rateLimit: { limit: 1, window: '1 minute' } }, 'window must be a whole number'],
+    [{ rateLimit: { limit: 1, window: '1 minute' } }, 'window must be a number'],
     [{ rateLimit: { limit: 1, window: 100, whenUnavailable: 'skip' } }, "whenUnavailable must be 'reject' or 'allow'"],
   ])('rejects the invalid route option %o', async (quorate, message) => {
     const app = await create({ client });
