@@ -112,8 +112,8 @@ export const FULL_STORE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/feed/feed.ts',
-        find: "if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;",
-        replace: "if (signal.aborted) return;\nif (batch.kind === 'resync' && !hasSnapshots) continue;",
+        find: 'if (!hasSnapshots) return;',
+        replace: 'if (!hasSnapshots) continue;',
       },
     ],
   },

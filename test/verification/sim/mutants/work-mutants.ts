@@ -112,8 +112,8 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: FEED,
-        find: "if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;",
-        replace: "if (signal.aborted) return;\nif (batch.kind === 'resync' && !hasSnapshots) continue;",
+        find: 'if (!hasSnapshots) return;',
+        replace: 'if (!hasSnapshots) continue;',
       },
     ],
   },
