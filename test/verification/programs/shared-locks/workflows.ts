@@ -67,13 +67,20 @@ export class Workflows {
     const { duration, timeout } = this.#plan;
     const workflow = pick(random, this.#running);
     const { owner } = workflow;
-    const grant = await this.#acquire(name, client, owner, random);
+    let grant = await this.#acquire(name, client, owner, random);
+    // Release 0.10.0 has no `attach`.
+    if (grant === null && chance(random, 0.3))
+      grant = (await client.mutex(NAME).attach?.({ owner, duration, timeout })) ?? null;
     const sentAt = this.#cluster.now;
     if (grant === null && !(await this.#product.extendLock(client, NAME, { owner, duration, timeout }))) return;
     if (this.#running.includes(workflow)) {
       const isPromised = (): boolean =>
         grant === null ? this.#cluster.now < sentAt + duration : !this.#killed.has(name) && isHeld({ owner: grant });
-      this.#hold(workflow, isPromised, `${name} ${grant === null ? 'extends' : 'acquires'} the lock as ${owner}`);
+      this.#hold(
+        workflow,
+        isPromised,
+        `${name} ${grant === null ? 'extends' : 'has a handle of'} the lock as ${owner}`,
+      );
       await process.sleep(pick(random, STEP_MS));
       if (!chance(random, LAST_STEP_PROBABILITY)) return;
     }

@@ -1,5 +1,6 @@
 /** Mutants of expiring locks. Those of the leader's clock leave the state machine intact, so only true time exposes them. */
 import { BACKUP_SEEDS } from '../plan/draw-restore.js';
+import { faultsUpTo } from './conditions.js';
 import { EXPIRING_LOCKS } from './focus.js';
 import type { Mutant } from './mutant.js';
 
@@ -43,13 +44,18 @@ export const EXPIRING_LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiring lock: a withdrawal ignores an extension',
-    focus: { ...EXPIRING_LOCKS, clients: 'grantClients' },
+    focus: { ...EXPIRING_LOCKS, clients: 'grantClients', needs: faultsUpTo(2) },
     hazard: 'The withdrawal of a timed-out request ends a lock that another process of its owner relies on.',
     replacements: [
       {
         file: 'state/grant/grant-table.ts',
         find: '{ ...extended, isExtended: true }',
         replace: '{ ...extended, isExtended: false }',
+      },
+      {
+        file: 'state/grant/grant-table.ts',
+        find: '    this.#neverExtended.delete(holder.place);\n',
+        replace: '',
       },
     ],
   },

@@ -17,7 +17,7 @@ const WAITS_MAX = 8;
 /** All clients use these owner IDs for expiring locks. One of them is also that of a client's renewed locks. */
 const ownersOf = ({ client }: GrantContext): readonly string[] => ['x0', 'x0', 'x1', `o${client}`];
 const LEFT_TO_EXPIRE_PERCENT = 60;
-const WITHDRAWN_PERCENT = 50;
+const WITHDRAWN_PERCENT = 30;
 
 export function lockNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, place) => `e${place}`);
@@ -118,26 +118,23 @@ async function take(context: GrantContext, want: Want, mayWait: boolean): Promis
   if (acquired.place === 0) return;
   const token = acquired.token > 0 ? acquired.token : await wait(context, attempt, names, acquired.change);
   if (token === 0) return;
+  if (isExpiring && chance(random, WITHDRAWN_PERCENT)) return withdraw(context, request);
   for (const name of names) board.held(name, token);
   for (let uses = random.below(USES_MAX + 1); uses > 0; uses -= 1) await use(context, attempt, names, token);
   await context.hold();
   if (chance(random, isExpiring ? LEFT_TO_EXPIRE_PERCENT : mix.forgetPercent)) return;
-  if (isExpiring && chance(random, WITHDRAWN_PERCENT)) {
-    // Another process of the owner may extend the lock of a request whose caller has timed out.
-    if (chance(random, 50))
-      await context.send({
-        kind: 'extend',
-        name: pick(random, names),
-        owner: request.owner,
-        durationMs: pick(random, DURATIONS_MS),
-      });
-    await context.sendWithRetries({ kind: 'release', attempt, to: '', unlessExtended: true });
-    return;
-  }
   const to = chance(random, 25) ? board.next(random, names) : '';
   const released = await context.sendWithRetries({ kind: 'release', attempt, to });
   // The chosen successor may no longer be waiting, so retry without a handoff.
   if (released === undefined && to !== '') await context.sendWithRetries({ kind: 'release', attempt, to: '' });
+}
+
+/** Withdraws a granted request as if its call had timed out. Usually, another process of its owner has extended the lock. */
+async function withdraw(context: GrantContext, { attempt, names, owner }: AcquireRequest): Promise<void> {
+  const { random } = context;
+  if (chance(random, 70))
+    await context.send({ kind: 'extend', name: pick(random, names), owner, durationMs: pick(random, DURATIONS_MS) });
+  await context.sendWithRetries({ kind: 'release', attempt, to: '', unlessExtended: true });
 }
 
 /** Waits for a queued attempt and returns its token. If it gives up, it releases the attempt and returns 0. */

@@ -276,7 +276,8 @@ export class SdkGrantWorker {
     const { instance, random } = this;
     if (!chance(random, instance.args.mix.ownLeasePercent)) return options;
     try {
-      return { ...options, lease: await instance.client.lease.grant({ ttl: options.ttl ?? 1000 }) };
+      const { ttl = 1000, ...others } = options;
+      return { ...others, lease: await instance.client.lease.grant({ ttl }) };
     } catch (error) {
       instance.rejected(`${this.#who} lease`, error);
       return options;
