@@ -1,5 +1,6 @@
 import type { CallOptions } from '../calls/caller.js';
 import { checkMethod } from '../core/argument-types.js';
+import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 
 /** Each owner has this internal method, so that the function also accepts owners from another copy of this package. */
 interface Waitable {
@@ -22,5 +23,6 @@ export async function whenHeld(
   options: CallOptions = {},
 ): Promise<void> {
   checkMethod('whenHeld takes a lock, term, job, partition, cron run or lease', owner, 'whenHeld');
+  checkOptions('whenHeld', options, CALL_OPTIONS);
   await (owner as unknown as Waitable).whenHeld(options);
 }

@@ -55,7 +55,8 @@ describe('a queue without a schema', () => {
     'is not a misplaced schema (%#)',
     async (options) => {
       const client = await (await startCluster()).connect('client', { logger: silentLogger });
-      await expect(client.keyspace('k/', options as never).put('a', 1)).rejects.toThrow('must be a Standard Schema');
+      const put = async (): Promise<unknown> => client.keyspace('k/', options as never).put('a', 1);
+      await expect(put()).rejects.toThrow(/must be a Standard Schema|its options are value/);
       expect(() => client.queue('q', options as never)).toThrow('INVALID_ARGUMENT');
     },
   );

@@ -83,7 +83,7 @@ describe('a wrong argument', () => {
     const unexpected = results.filter(({ call, outcome, error }) => {
       if (GIVING_UP.test(methodOf(name, call)))
         return outcome === 'logged' ? !GIVING_UP_WARNING.test(String(error)) : outcome !== 'accepted';
-      const reason = call.includes('.misspelled') ? /"misspelled"/ : /must be|takes|cannot have the field/;
+      const reason = call.includes('.misspelled') ? /"misspelled"/ : /must be|takes|needs|cannot have the field|not an endpoint/;
       return outcome === 'logged' || !reason.test(String(error));
     });
     expect(unexpected.map(({ call, outcome, error }) => `${call}: ${outcome} ${String(error)}`)).toEqual([]);
