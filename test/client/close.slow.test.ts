@@ -120,6 +120,7 @@ const txn: Rows<Txn> = {
 
 const mutex: Rows<Mutex> = {
   acquireToRun: nothing,
+  attach: (client) => () => client.mutex(fresh()).attach({ owner: 'o', duration: 1_000 }),
   acquire: (client) => () => client.mutex(BUSY).acquire(),
   tryAcquire: (client) => () => client.mutex(fresh()).tryAcquire(),
   run: (client) => () => client.mutex(fresh(), { keepFor: 60_000 }).run((grant) => aborted(grant.signal)),

@@ -2,13 +2,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { ConnectOptions, FileCredentials, TlsOptions } from '../../client/index.js';
+import type { ConnectOptions, FileCredentials, PlainOptions, TlsOptions } from '../../client/index.js';
 import { errorReference } from '../../scripts/error-reference.js';
 import { markdownFiles, runnableBlocks } from './doc-blocks.js';
 
 const root = resolve(import.meta.dirname, '../..');
 
-type OptionName = keyof ConnectOptions | `tls.${keyof TlsOptions}` | `auth.${keyof FileCredentials}`;
+type OptionName = Exclude<keyof ConnectOptions, keyof PlainOptions> | `tls.${keyof TlsOptions}` | `auth.${keyof FileCredentials}`;
 
 /** The compiler rejects this object when an option is added or removed, so it cannot go out of date. */
 const connectOptions: Readonly<Record<OptionName, true>> = {

@@ -134,7 +134,7 @@ describe('a client of an in-process member', () => {
         .commit(),
       client
         .txn()
-        .then(get({ prefix: 'a' }, { limit: Number.NaN }))
+        .then(get({ prefix: 'a' }, { limit: 0.5 }))
         .commit(),
       client.kv.get('k', { consistency: { maxStalenessMs: 0.5 } }),
       client.kv.compact(-1 as never),

@@ -63,7 +63,7 @@ it.each<[string, (options: object) => unknown]>([
   ['limit', (options) => client.kv.delete('k', options)],
   ['limit', (options) => client.kv.scan('k', options).next()],
   ['invalid', (options) => client.watch('k', options)],
-  ['direction', (sort) => client.kv.list('k', { sort })],
+  ['direction', (sort) => client.kv.list('k', { sort } as object)],
 ])('a method refuses %s, which is an option elsewhere (%#)', async (name, call) => {
   await client.kv.put('k', 'v');
   await expectRefused(`has no option "${name}"`, () => call({ [name]: 1 }));

@@ -18,6 +18,9 @@ const GIVING_UP =
   /^(Client\.close|Leases?\.revoke|Grant\.release|Term\.resign|Presence\.leave|(Schedule|ClusterCron)\.close|Registration\.drain|functions\.releaseLock)$/;
 /** The object literals that are data, by method and position. */
 const DATA = [
+  'functions.fenced 1',
+  'functions.fencedRedis 1',
+  'functions.fencingHeader 0',
   'Kv.compareAndSwap 1',
   'Txn.require 0',
   'Transaction.require 0',
@@ -28,6 +31,8 @@ const DATA = [
 
 /** Adds an unknown field to each options object and range, and replaces each with a lock, a lease and a function. */
 function wrongOptions(args: readonly unknown[], { lock, lease }: Context, method: string): Change[] {
+  // This method is internal. The function `whenHeld` checks the options for it.
+  if (/^(?!functions)\w+\.whenHeld$/.test(method)) return [];
   return args.flatMap((arg, at) => {
     if (!isLiteral(arg) || DATA.includes(`${method} ${at}`)) return [];
     const replacements = Object.entries({ lock, lease, function: () => undefined });
@@ -81,6 +86,8 @@ describe('a wrong argument', () => {
       wrongOptions(args, context, methodOf(name, form)),
     );
     const unexpected = results.filter(({ call, outcome, error }) => {
+      // Without its options, `releaseLock` has no owner whose lock it could release.
+      if (call.startsWith('releaseLock 2=')) return outcome === 'accepted';
       if (GIVING_UP.test(methodOf(name, call)))
         return outcome === 'logged' ? !GIVING_UP_WARNING.test(String(error)) : outcome !== 'accepted';
       const reason = call.includes('.misspelled') ? /"misspelled"/ : /must be|takes|needs|cannot have the field|not an endpoint/;
