@@ -51,6 +51,7 @@ export class QuorateModule {
    * `connectTimeout`.
    */
   static forRoot(options: WithPasswordFile<QuorateModuleOptions> = {}): DynamicModule {
+    checkOptions('QuorateModule', options, MODULE_OPTIONS);
     return QuorateModule.forRootAsync({ useFactory: () => options });
   }
 

@@ -5,6 +5,7 @@ import type { AddOptions } from '../../api/txn.js';
 import type { Watch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { checkOptions } from '../../core/option-names.js';
+import type { PlainOptions } from '../../core/plain-options.js';
 import { RangeMirror, type RecipeDeps } from '../runtime/range-mirror.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 
@@ -38,7 +39,7 @@ export class Counter {
   }
 
   /** Yields the current value, and then each change. Changes that arrive together yield only the newest value. */
-  watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<number> {
+  watch(options: { readonly signal?: AbortSignal } & PlainOptions = {}): AsyncIterableIterator<number> {
     checkOptions('counter.watch', options, { signal: true });
     const { signal } = options;
     const watch = this.#deps.watch(this.#key, { initial: true, ...(signal && { signal }) });

@@ -128,10 +128,10 @@ export class Registration implements AsyncDisposable {
    * stops accepting requests. Rejects with DEADLINE_EXCEEDED after the client's timeout, and the instance stays draining.
    */
   async drain(options: CallOptions = {}): Promise<void> {
-    checkOptions('registration.drain', options, CALL_OPTIONS);
+    const { signal, timeout } = usableOptions(this.#deps.logger, 'registration.drain', options, CALL_OPTIONS);
     this.#isDraining = true;
     this.#changes.notify();
-    await this.#untilStored({ signal: options.signal, timeout: options.timeout ?? this.#deps.timeoutMs });
+    await this.#untilStored({ signal, timeout: timeout ?? this.#deps.timeoutMs });
   }
 
   /** Removes the instance. Idempotent, and never rejects: during an outage, the instance expires with its lease. */

@@ -8,6 +8,7 @@ import { withTimeout } from '../../calls/waiting.js';
 import { invalid } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import type { PlainOptions } from '../../core/plain-options.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { InstanceMirror, STALE_CHECK_MS } from './instance-mirror.js';
@@ -98,7 +99,7 @@ export class Registry {
   }
 
   /** Yields the instances now, and whenever they or `stale` change. A slow loop skips to the newest list. */
-  watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<InstanceList> {
+  watch(options: { readonly signal?: AbortSignal } & PlainOptions = {}): AsyncIterableIterator<InstanceList> {
     checkOptions('registry.watch', options, { signal: true });
     const ending = new AbortController();
     return closableIterator(this.#lists([ending.signal, options.signal]), () => ending.abort());

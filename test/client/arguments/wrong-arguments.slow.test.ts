@@ -90,7 +90,9 @@ describe('a wrong argument', () => {
       if (call.startsWith('releaseLock 2=')) return outcome === 'accepted';
       if (GIVING_UP.test(methodOf(name, call)))
         return outcome === 'logged' ? !GIVING_UP_WARNING.test(String(error)) : outcome !== 'accepted';
-      const reason = call.includes('.misspelled') ? /"misspelled"/ : /must be|takes|needs|cannot have the field|not an endpoint/;
+      const reason = call.includes('.misspelled')
+        ? /"misspelled"/
+        : /must be|takes|needs|cannot have the field|not an endpoint/;
       return outcome === 'logged' || !reason.test(String(error));
     });
     expect(unexpected.map(({ call, outcome, error }) => `${call}: ${outcome} ${String(error)}`)).toEqual([]);

@@ -66,7 +66,7 @@ function create(metadata: ModuleMetadata): Promise<INestApplicationContext> {
   return NestFactory.createApplicationContext(root, { logger, abortOnError: false });
 }
 
-function start(options: QuorateModuleOptions, ...providers: NonNullable<ModuleMetadata['providers']>) {
+async function start(options: QuorateModuleOptions, ...providers: NonNullable<ModuleMetadata['providers']>) {
   return cluster.advanceUntil(create({ imports: [QuorateModule.forRoot(options)], providers }));
 }
 
