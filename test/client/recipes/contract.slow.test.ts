@@ -79,14 +79,17 @@ function trackTimers(): ReadonlySet<unknown> {
   return pending;
 }
 
-/** Checks that `use` rejects or logs `option`, and that it rejects the option with `strictOptions`. */
-async function expectReported(option: string, use: (client: Client) => unknown): Promise<void> {
-  const strictClient = await cluster.connect('strict', { strictOptions: true, namespace: 'strict/' });
-  const lenient = observe(() => use(client));
-  const strict = observe(() => use(strictClient));
+/** These calls give something up, so they only warn about a wrong option. */
+const GIVING_UP = ['grant.release', 'term.resign', 'presence.leave', 'registration.drain'];
+
+/** Checks that `use` rejects `option`, or that it logs the option and succeeds if `onlyWarns` is set. */
+async function expectReported(option: string, use: (client: Client) => unknown, onlyWarns = false): Promise<void> {
+  const call = observe(() => use(client));
   await cluster.advance(200);
-  expect([lenient.error?.message, ...cluster.timeline].join()).toContain(`"${option}"`);
-  expect(strict.error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(`"${option}"`) });
+  if (onlyWarns) {
+    expect([call.isSettled, call.error]).toEqual([true, undefined]);
+    expect(cluster.timeline.join()).toContain(`"${option}"`);
+  } else expect(call.error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(`"${option}"`) });
 }
 
 describe('the shared contract tests of the SDK recipes (mutex, queue, cron and others)', () => {
@@ -162,7 +165,8 @@ describe.each(calls)('client.%s: %s', (_, name, prepare) => {
   });
 
   it('rejects or logs an option that belongs to another method', async () => {
-    await expectReported('keepFor', async (own) => (await prepare(own))({ keepFor: 1 } as object));
+    const use = async (own: Client): Promise<unknown> => (await prepare(own))({ keepFor: 1 } as object);
+    await expectReported('keepFor', use, GIVING_UP.includes(name));
   });
 });
 
