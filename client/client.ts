@@ -27,7 +27,6 @@ import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/da
 import { Reservations } from './recipes/data/reservations.js';
 import { transact, type Transaction, type TransactOptions } from './recipes/data/transact.js';
 import type { LockDeps } from './recipes/locks/own-locks.js';
-import { NameKinds } from './recipes/locks/name-kinds.js';
 import { RequestOrder } from './recipes/locks/request-order.js';
 import { WebLocks } from './recipes/locks/web-locks.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
@@ -149,7 +148,6 @@ export class Client implements AsyncDisposable {
   readonly #txnDeps: TxnDeps;
   readonly #pool: LeasePool;
   readonly #grants: LockDeps;
-  readonly #nameKinds: NameKinds;
   readonly #recipeDeps: WorkDeps;
   readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
@@ -192,8 +190,7 @@ export class Client implements AsyncDisposable {
       endLoop,
     };
     const storedName = (name: string): Buffer => this.#inNamespace(`mutex/${name}`);
-    this.#nameKinds = new NameKinds(deps.logger);
-    this.locks = new WebLocks({ ...this.#grants, rpc: deps.admin.rpc, storedName }, this.#nameKinds);
+    this.locks = new WebLocks({ ...this.#grants, rpc: deps.admin.rpc, storedName });
     this.#recipeDeps = {
       ...deps,
       kv: this.kv,
@@ -245,8 +242,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns a distributed mutex. Nothing is sent until you acquire it. While the object holds or awaits the lock, a
-   * second acquire through it fails with GRANT_OWNED unless the client has `waitForOwnLocks`.
+   * Returns a distributed mutex. Nothing is sent until you acquire it. Concurrent `run` calls can share the object.
    */
   mutex(name: string, options?: MutexOptions): Mutex {
     return new Mutex(this.#grants, [this.#nameOf('mutex', name)], options);
@@ -260,7 +256,7 @@ export class Client implements AsyncDisposable {
     return new Mutex(this.#grants, stored);
   }
 
-  /** Returns a read-write lock. It does not exclude `locks.request`, `mutex` or `multiLock` of the same name. */
+  /** Returns a read-write lock. Read-write locks have their own names, as semaphores do. */
   rwLock(name: string): RwLock {
     checkOptions('client.rwLock', arguments[1], {});
     return new RwLock(this.#grants, this.#nameOf('rwLock', name));
@@ -482,9 +478,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
   #nameOf(kind: GrantKind, name: string): Buffer {
-    const key = keyOf(kind, name);
-    if (kind === 'mutex' || kind === 'rwLock') this.#nameKinds.use(kind, name);
-    return this.#inNamespace(key);
+    return this.#inNamespace(keyOf(kind, name));
   }
 
   #inNamespace(key: string): Buffer {

@@ -69,21 +69,6 @@ it.each<(client: Client, callback: never) => Promise<unknown>>([
   await expect(acquire(client, never as never)).rejects.toThrow('not a function');
 });
 
-describe('a name of a rwLock', () => {
-  it.each<[string, (client: Client, name: string) => unknown]>([
-    ['locks.request', (client, name) => client.locks.request(name, () => undefined)],
-    ['mutex', (client, name) => client.mutex(name)],
-    ['multiLock', (client, name) => client.multiLock(['other', name])],
-  ])('causes a warning if the client also passes it to %s', async (_, use) => {
-    const { client, warnings } = await start();
-    client.rwLock('x');
-    await use(client, 'y');
-    expect(warnings).toEqual([]);
-    await use(client, 'x');
-    expect(warnings).toEqual([expect.stringContaining('rwLock("x") does not exclude')]);
-  });
-});
-
 describe("the error of an application's callback", () => {
   const bug = new TypeError('a bug');
   const fail = (): never => {

@@ -8,7 +8,6 @@ import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
-import type { NameKinds } from './name-kinds.js';
 import { inCallOrder, keysOf, warnOfSelfDeadlock } from './own-locks.js';
 import { tryRunUnder } from './run-under.js';
 import { type LockQueryOptions, type LockSnapshot, queryLocks, type WebLockDeps } from './web-lock-query.js';
@@ -31,15 +30,13 @@ export class WebLocks {
   }
 
   readonly #deps: WebLockDeps;
-  readonly #nameKinds: NameKinds;
   readonly #namespace: string;
   /** The grants that arrived in this iteration of the event loop. */
   readonly #arrived: { readonly token: number; readonly start: () => void }[] = [];
 
   /** @internal Use `client.locks`. */
-  constructor(deps: WebLockDeps, nameKinds: NameKinds) {
+  constructor(deps: WebLockDeps) {
     this.#deps = deps;
-    this.#nameKinds = nameKinds;
     const namespace = deps.requests.namespace ?? Buffer.alloc(0);
     // UTF-8 would turn different invalid bytes into the same text.
     this.#namespace = namespace.toString(isUtf8(namespace) ? 'utf8' : 'hex');
@@ -86,7 +83,6 @@ export class WebLocks {
     const { name, mode, ifAvailable, steal, callback } = request;
     const options = ifAvailable ? { timeout: this.#deps.timeoutMs, ...request.options } : request.options;
     const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal } as const;
-    this.#nameKinds.use('mutex', name);
     const abandoned = createDeferred<never>();
     let lock: WebLock | undefined;
     const body = (grant: Grant): unknown => {
