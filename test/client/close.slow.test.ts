@@ -125,7 +125,6 @@ const mutex: Rows<Mutex> = {
   tryAcquire: (client) => () => client.mutex(fresh()).tryAcquire(),
   run: (client) => () => client.mutex(fresh(), { keepFor: 60_000 }).run((grant) => aborted(grant.signal)),
   tryRun: (client) => () => client.mutex(fresh()).tryRun((grant) => aborted(grant.signal)),
-  attach: (client) => () => client.mutex(BUSY).attach({ owner: 'other', duration: 60_000 }),
 };
 
 async function grantOf(client: Client): Promise<Grant> {
