@@ -133,8 +133,9 @@ export function withDuration(holder: ExpiringEntry, durationMs: number): Expirin
 }
 
 /** Returns the holder of an expiring lock after the loss of log entries, which may have extended it. */
-export function withLostExtensions({ isExtended: _, ...holder }: ExpiringEntry): ExpiringEntry {
-  return withDuration(holder, holder.durationMs);
+export function withLostExtensions(holder: ExpiringEntry): ExpiringEntry {
+  const { isExtended, ...unknown } = holder;
+  return withDuration(isExtended === true ? holder : unknown, holder.durationMs);
 }
 
 /** Marks a request that stole its lock. It is above every priority that a client can request. */

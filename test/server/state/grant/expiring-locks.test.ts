@@ -6,6 +6,7 @@ import { levelOf } from '../../../../server/state/command-level.js';
 import { EXPIRE_NAMES_TARGET, EXPIRING_LOCKS_MAX } from '../../../../server/state/grant/grant-limits.js';
 import { GrantTable } from '../../../../server/state/grant/grant-table.js';
 import type { Command, GrantAcquireCommand } from '../../../../server/state/model/command.js';
+import { isExpiring, withLostExtensions } from '../../../../server/state/model/grant-entry.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.js';
 import { clusterTime, grant } from '../commands.js';
@@ -149,6 +150,15 @@ describe('an expiring lock', () => {
 
   it('needs feature level 9', () => {
     expect([tryLock('a'), extend('a', 1), releaseOwned('a')].map(levelOf)).toEqual([9, 9, 9]);
+  });
+
+  it('may have been extended by the log entries that a restore has lost', () => {
+    const table = new GrantTable();
+    table.acquire(tryLock('a'), 0, undefined, '', 10);
+    const restored = new GrantTable();
+    for (const entry of table.entries().filter(isExpiring))
+      restored.restore({ kind: 'putGrant', entry: withLostExtensions(entry) });
+    expect([table.mayBeExtended('a'), restored.mayBeExtended('a')]).toEqual([false, true]);
   });
 
   it('keeps its deadline and account on disk', () => {

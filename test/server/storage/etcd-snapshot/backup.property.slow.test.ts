@@ -1,6 +1,6 @@
 /** Tests that a backup at any point of a random history restores the member's state, even during a compaction. */
 import { expect, it } from 'vitest';
-import { FEATURE_LEVEL } from '../../../../server/lib/feature-level.js';
+import { FEATURE_LEVEL, FLOOR_LEVEL } from '../../../../server/lib/feature-level.js';
 import { Requests } from '../../../../server/member/requests.js';
 import { levelOf } from '../../../../server/state/command-level.js';
 import type { Command, TxnOp } from '../../../../server/state/model/command.js';
@@ -117,11 +117,12 @@ function drawCommand(machine: StateMachine, random: Random, level: number, attem
   const commands: readonly Command[] = [
     ...ops.map((op) => txn({ success: [op] })),
     grant(lease),
-    { ...grant(lease), ...(level >= 8 && { outageGraceMs: 60_000 }) },
-    { kind: 'leaseRevoke', id: lease, ...(level >= 7 && { isForced: true }) },
+    { ...grant(lease), outageGraceMs: 60_000 },
+    { kind: 'leaseRevoke', id: lease, isForced: true },
     acquire(attempt, lease, { names: [name], mayWait: false, lockDelayMs: random.below(2) * 60_000 }),
     acquire(attempt, lease, { names: lockNames(20, 'm'), mayWait: false }),
     release(holder),
+    { ...release(holder), unlessExtended: true },
     acquire(attempt, 0n, { names: [name], ...expiring, lockDelayMs: random.below(2) * 60_000 }),
     acquire(attempt, 0n, { names: ['e0', 'e1'], ...expiring }),
     { kind: 'grantExtend', ...owned, durationMs: 120_000 },
@@ -144,7 +145,7 @@ function effectOf(machine: StateMachine, command: Command): unknown {
   return JSON.parse(text);
 }
 
-it.each(Array.from({ length: FEATURE_LEVEL - 3 }, (_, index) => 4 + index))(
+it.each(Array.from({ length: FEATURE_LEVEL - FLOOR_LEVEL + 1 }, (_, index) => FLOOR_LEVEL + index))(
   'a restored cluster and its original at feature level %i give the same results for further commands',
   async (level) => {
     for (let seed = firstSeed(), last = seed + HISTORIES; seed < last; seed += 1) {
