@@ -2,7 +2,7 @@
  * Sends each request as a unary RPC, for servers without sessions, such as etcd. These servers do not deduplicate
  * requests, so a write is only retried if all its earlier attempts are known not to have been applied.
  */
-import { backoffMs } from '../core/backoff.js';
+import { backoffDelayMs, backoffMs, type BackoffPolicy } from '../core/backoff.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { outcomeAfter } from '../core/outcome.js';
 import { deadlineAfter } from '../core/numbers.js';
@@ -34,7 +34,7 @@ const methods: Readonly<Record<RequestKind, string | undefined>> = {
 };
 
 /** The timeout for the first attempt of a read. It doubles for each round over the members, in case the read is slow. */
-const READ_ATTEMPT_MS = 2_000;
+const READ_TIMEOUT: BackoffPolicy = { baseMs: 2_000, maxMs: Infinity };
 
 /** A pending unary call, with the state of its current attempt. */
 class UnaryCall extends PendingCall {
@@ -119,7 +119,7 @@ export class UnaryCaller implements Caller {
     this.#stats.frames += 1;
     if (call.attempts > 1) this.#stats.retries += 1;
     const remainingMs = Math.max(1, call.deadlineAt - this.#clock.now());
-    const readMs = READ_ATTEMPT_MS * 2 ** Math.floor((call.attempts - 1) / rotation.addresses.length);
+    const readMs = backoffDelayMs(READ_TIMEOUT, Math.ceil(call.attempts / rotation.addresses.length));
     const attemptMs = call.isWrite ? remainingMs : Math.min(remainingMs, readMs);
     const { traceparent } = call;
     const metadata = traceparent === undefined ? tokens.metadata() : { ...tokens.metadata(), traceparent };

@@ -1,14 +1,45 @@
-/** Exponential retry backoff with full jitter, so that clients that fail together do not retry together. */
+/** Exponential backoff. `backoffDelayMs` computes every delay that grows with the number of failures. */
 import type { Random } from '../lib/random.js';
 
-export const BACKOFF_BASE_MS = 50;
+export interface BackoffPolicy {
+  /** The delay after the first failure, before jitter. */
+  readonly baseMs: number;
+  /** The longest delay, before jitter. */
+  readonly maxMs: number;
+  /** The factor by which each further failure multiplies the delay. Default: 2. */
+  readonly growth?: number;
+  readonly jitter?: undefined;
+}
+
+/** Jitter keeps clients that fail together from retrying together. It needs delays in whole milliseconds. */
+export interface JitteredBackoffPolicy extends Omit<BackoffPolicy, 'jitter'> {
+  /** `full` draws a time between 0 and the delay. `addHalf` adds up to half of the delay. */
+  readonly jitter: 'full' | 'addHalf';
+}
+
+/** Keeps the factor finite, because a `baseMs` of 0 times Infinity is NaN. */
+const EXPONENT_MAX = 100;
+
+/** Returns the delay after `failures` failures in a row, counted from 1. A policy with jitter draws one random number. */
+export function backoffDelayMs(policy: BackoffPolicy, failures: number): number;
+export function backoffDelayMs(policy: JitteredBackoffPolicy, failures: number, random: Random): number;
+export function backoffDelayMs(
+  { baseMs, maxMs, growth = 2, jitter }: BackoffPolicy | JitteredBackoffPolicy,
+  failures: number,
+  random?: Random,
+): number {
+  const delayMs = Math.min(maxMs, baseMs * growth ** Math.min(failures - 1, EXPONENT_MAX));
+  if (random === undefined) return delayMs;
+  return jitter === 'full' ? random.below(delayMs + 1) : delayMs + random.below(Math.floor(delayMs / 2) + 1);
+}
+
 export const BACKOFF_CAP_MS = 1_000;
-const OPTIONAL_PAUSE_MS_MAX = 60_000;
+const RETRY: JitteredBackoffPolicy = { baseMs: 50, maxMs: BACKOFF_CAP_MS, jitter: 'full' };
+const OPTIONAL_STREAM: BackoffPolicy = { baseMs: 1_000, maxMs: 60_000 };
 
 /** Returns a random delay of up to 50 ms after failed attempt 1. The limit doubles per attempt, up to 1 s. */
 export function backoffMs(attempt: number, random: Random): number {
-  const limit = Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** Math.min(attempt - 1, 10));
-  return random.below(limit + 1);
+  return backoffDelayMs(RETRY, attempt, random);
 }
 
 /** Returns the delay before a reconnect: none after the first failure, and then exponential backoff. */
@@ -23,5 +54,5 @@ export function shortened(pauseMs: number, delayMsMax = Infinity): number {
 
 /** Returns the delay after `failures` attempts to open a stream that is only an optimization. */
 export function optionalPauseMs(failures: number): number {
-  return Math.min(OPTIONAL_PAUSE_MS_MAX, BACKOFF_CAP_MS * 2 ** (failures - 1));
+  return backoffDelayMs(OPTIONAL_STREAM, failures);
 }

@@ -4,6 +4,7 @@
  * is pending.
  */
 import { HEARTBEAT_MS, HEARTBEATS_HEADER } from '#common/heartbeats.js';
+import { backoffDelayMs, type BackoffPolicy } from '../../core/backoff.js';
 import { type LinkState, PATIENCE_MS } from '../../core/connection-policy.js';
 import type { Clock } from '../../lib/clock.js';
 import type { CallStatus, Metadata, Stream } from '../../transport/transport.js';
@@ -23,8 +24,7 @@ import { PatientTimer, STALL_MS } from './patient-timer.js';
 const WITH_HEARTBEATS = { checkMs: 150, probeAt: Infinity, silentAt: 3, failAt: 20 } as const;
 const WITHOUT_HEARTBEATS = { checkMs: PATIENCE_MS, probeAt: 2, silentAt: Infinity, failAt: 4 } as const;
 /** The time for the member's first message. It doubles when it has passed on every endpoint. */
-const OPEN_TIMEOUT_MS = 3_000;
-const DOUBLINGS_MAX = 3;
+const OPEN_TIMEOUT: BackoffPolicy = { baseMs: 3_000, maxMs: 24_000 };
 /** How long a response may be pending while the member does not confirm the requests, as when a proxy stalls them. */
 const RESPONSE_MS_MAX = 3_500;
 /** Up to this many bytes count as control frames, such as pings, and not as a part of a large message. */
@@ -98,7 +98,7 @@ export class Link {
   constructor(options: LinkOptions) {
     const { connections, connection, method, clock, timeoutRounds = 0 } = options;
     this.#options = options;
-    this.#openTimeoutMs = OPEN_TIMEOUT_MS * 2 ** Math.min(timeoutRounds, DOUBLINGS_MAX);
+    this.#openTimeoutMs = backoffDelayMs(OPEN_TIMEOUT, timeoutRounds + 1);
     if (options.isRepeat !== true) this.progressAt = clock.now();
     this.member = connection.address;
     this.connection = connection;

@@ -8,7 +8,7 @@ import { outlastMs } from './recovery.js';
 import type { Entry } from './set-board.js';
 
 /** The wait before a trial. Its maximum, a trial and the handovers together stay below half an hour. */
-const PROBATION_MS = { min: 30_000, max: 480_000 } as const;
+const PROBATION = { baseMs: 30_000, maxMs: 480_000 } as const;
 
 /** A worker's view of itself and the other workers. */
 export interface Standing {
@@ -26,7 +26,7 @@ export class Blame {
   readonly #failedHere = new Map<string, { readonly failures: number; readonly at: number }>();
   /** The part of the evidence that has neither recovered nor failed on another worker yet. */
   readonly #undecided = new Set<string>();
-  readonly #probation = new Probation(PROBATION_MS);
+  readonly #probation = new Probation(PROBATION);
   #longestMs = 0;
   #isBlamed = false;
   #isSuspect = false;

@@ -7,11 +7,11 @@ import { Probation } from './probation.js';
 const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as const;
 /**
  * How long an item stays after a stall has moved it. One stall does not prove that its former worker is broken, so the time
- * starts at `min`, and doubles with each further move.
+ * starts at `baseMs`, and doubles with each further move.
  */
 const STALL_PIN_MS = {
-  partition: { min: 30_000, max: 1_800_000 },
-  item: { min: 300_000, max: 1_800_000 },
+  partition: { baseMs: 30_000, maxMs: 1_800_000 },
+  item: { baseMs: 300_000, maxMs: 1_800_000 },
 } as const;
 /** The most items whose earlier stays are remembered. */
 const PROBATIONS_MAX = 4_096;
