@@ -11,7 +11,7 @@ import { keysUnder, type Problem, recordOf, shortened, STUCK_MS, type WorkState 
 const FAILURES_MIN = 3;
 /** A run can count as hung when it has taken this many times as long as the longest successful run. */
 const HUNG_FACTOR = 3;
-/** The time after which a run counts as hung even if it blocks no other run. */
+/** The time after which a run counts as hung even if it blocks no other run, or if no healthy duration is known. */
 const HUNG_ALONE_MS = 3_600_000;
 /** Runs that are lost over a longer time count as failures, because no single deploy explains them. */
 const DEPLOY_MS = 3_600_000;
@@ -129,7 +129,8 @@ function hung(state: WorkState, { keys, lock, runs, mayOverlap, lateMs }: Schedu
   const count = Math.max(claimed, lateMs >= OVERDUE_MS ? 1 : 0);
   const isBlocking = count > 0 && !mayOverlap;
   if (!isBlocking && longestMs === undefined) return [];
-  if (ageMs < Math.max(isBlocking ? STUCK_MS : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];
+  const minMs = isBlocking && longestMs !== undefined ? STUCK_MS : HUNG_ALONE_MS;
+  if (ageMs < Math.max(minMs, HUNG_FACTOR * (longestMs ?? 0))) return [];
   // Skipped runs can push the run's own record out of the history. The metadata of its lock is `CLIENT SLOT`.
   const holder = state.machine.grants.queue(lock)?.granted[0]?.metadata;
   const client =
