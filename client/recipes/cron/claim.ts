@@ -13,6 +13,7 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
 import type { CronDeps } from './cron-deps.js';
 import { selectRanges } from './ownership.js';
+import { expiredEntries, longestSuccess } from './retention.js';
 import type { LocalOptions } from './spec.js';
 
 export interface ClaimArgs {
@@ -38,6 +39,8 @@ export type RunEnd = Omit<RunRecord, 'claim' | 'attempt' | 'by' | 'joinedAt' | '
 const ID_WORDS = 4;
 /** Range deletes when a run ends. Returning runs can take 100 more of the transaction's 128 operations. */
 const TRIMS_MAX = 16;
+/** The oldest records that are read when a run ends: twice the highest `keep`. A run that hangs lets the history grow. */
+const TRIM_READ_MAX = 2_000;
 
 export class Claim {
   readonly id: string;
@@ -135,41 +138,25 @@ export class Claim {
     });
   }
 
-  /** Returns the ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
+  /** Returns the ranges of the run records that the history no longer keeps. `settled` is the key of the ending run. */
   async #expiredRuns(settled: string, end: RunEnd, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { deps, keys } = this.#args;
     const read = deps
       .txn()
-      .then(get({ prefix: keys.runs }, { keysOnly: true }), get({ prefix: keys.live }, { keysOnly: true }));
+      .then(get({ prefix: keys.runs }, { limit: TRIM_READ_MAX }), get({ prefix: keys.live }, { keysOnly: true }));
     const { results } = await commitWithRetries(deps, { signal }, read);
-    const [runs, lives] = results;
-    const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
-    const kept = runs?.entries.filter(isRun).at(-keep)?.key;
-    if (runs === undefined || kept === undefined) return [];
+    const [runs = [], lives = []] = results.map((result) => result?.entries);
+    const history = runs
+      .filter(({ key }) => slotOfKey(keys.runs, key) !== undefined)
+      .map((kv) => ({ key: kv.key, run: kv.key === settled ? end : runFrom(kv.text()) }));
     // Keep the records from the oldest unfinished run on: that run still checks for newer runs and updates its record.
-    const live = lives?.entries.find(({ key }) => slotOfKey(keys.live, key) !== undefined);
-    const living = live?.key.replace(keys.live, keys.runs);
-    const keptFrom = living !== undefined && living < kept ? living : kept;
-    // Delete nothing if the ending run's record has expired too: one transaction cannot both write and delete it.
-    if (keptFrom > settled) return [];
-    const isExpired = (kv: KeyValue): boolean => isRun(kv) && kv.key < keptFrom;
-    if (!runs.entries.some(isExpired)) return [];
+    const living = lives.find(({ key }) => slotOfKey(keys.live, key) !== undefined)?.key.replace(keys.live, keys.runs);
+    const keptFrom = living !== undefined && living < settled ? living : settled;
+    const expired = expiredEntries(history, keep).filter(({ key }) => key < keptFrom);
     // The runs that a long run displaces must not push out the success with which members compare its duration.
-    const spared = end.state === 'overlapped' ? await this.#longestSuccess(keptFrom, signal) : undefined;
-    return selectRanges(runs.entries, (kv) => isExpired(kv) && kv.key !== spared).slice(0, TRIMS_MAX);
-  }
-
-  /** Returns the key of the longest successful run among the records before the key `end`. */
-  async #longestSuccess(end: string, signal: AbortSignal): Promise<string | undefined> {
-    const { deps, keys } = this.#args;
-    const { results } = await commitWithRetries(deps, { signal }, deps.txn().then(get({ start: keys.runs, end })));
-    let longest: { readonly key: string; readonly ms: number } | undefined;
-    for (const kv of results[0]?.entries ?? []) {
-      const { state, startedAt = 0, endedAt = 0 } = runFrom(kv.text()) ?? {};
-      const ms = endedAt - startedAt;
-      if (state === 'succeeded' && ms >= (longest?.ms ?? 0)) longest = { key: kv.key, ms };
-    }
-    return longest?.key;
+    const spared = end.state === 'overlapped' ? longestSuccess(expired) : undefined;
+    const deleted = new Set(expired.filter((entry) => entry !== spared).map(({ key }) => key));
+    return selectRanges(runs, ({ key }) => deleted.has(key)).slice(0, TRIMS_MAX);
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {
