@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import type { CronJob, CronOptions } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { createDeferred } from '../../common/deferred.js';
-import { runFrom } from '../../common/recipes/schedule-records.js';
 import { aborted, startCluster } from '../client/fixture.js';
 import { requirePeer } from '../harness/etcd.js';
 import { everyTenSeconds } from './incidents.js';
@@ -50,10 +49,11 @@ describe.runIf(requirePeer('quorate'))('run-hung', () => {
     expect(new Set(await codesEvery(MINUTE, 3))).toEqual(new Set(['run-hung']));
   });
 
-  it('begins after 20 s for a first run that blocks a later one', async () => {
+  it('begins after an hour for a first run that blocks a later one', async () => {
     const { client, codesEvery } = await start();
-    await (await client('app')).cron('sync', everyTenSeconds, hang);
-    expect(await codesEvery(17_000, 2)).toEqual(['', 'run-hung']);
+    await (await client('app')).cron('sync', { ...everyMinute, rule: '*/5 * * * *' }, hang);
+    expect(await codesEvery(59 * MINUTE, 1)).toEqual(['']);
+    expect(await codesEvery(7 * MINUTE, 1)).toEqual(['run-hung']);
   });
 
   it('begins after three times the expectedDuration for a first run', async () => {
@@ -132,6 +132,14 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
     expect(await codes()).toEqual([]);
   });
 
+  it('counts failed runs that outlast more intervals than the history keeps', async () => {
+    const { client, clock, codesEvery, sleep } = await start();
+    const job: CronJob = () => sleep(65_000).then(() => Promise.reject(new Error('the import has failed')));
+    await (await client('app')).cron('sync', { ...everyTenSeconds, keep: 5 }, job);
+    await clock.advance(3.5 * MINUTE);
+    expect(new Set(await codesEvery(20_000, 4))).toEqual(new Set(['schedule-failing']));
+  });
+
   it('omits forced releases', async () => {
     const { client, clock, codes, ctl } = await start();
     let token = 0;
@@ -193,8 +201,7 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
     await cluster.advance(1_000);
     heal();
     await cluster.advance(20_000);
-    const { entries } = await app.kv.list({ prefix: 'cron/sync/runs/' });
-    expect(entries.map((kv) => runFrom(kv.text()))).toMatchObject([{ state: 'failed', wasInterrupted: true }]);
+    expect(await app.schedules.history('sync')).toMatchObject([{ state: 'failed', wasInterrupted: true }]);
   });
 });
 
@@ -215,7 +222,7 @@ describe.runIf(requirePeer('quorate'))('the history', () => {
     const cluster = await startCluster();
     const reader = await cluster.connect('reader');
     const sizes: number[] = [];
-    while (sizes.length < 5) {
+    while (sizes.length < 7) {
       const app = await cluster.connect(`app-${sizes.length}`);
       const started = createDeferred<void>();
       await app.cron('sync', { ...everyTenSeconds, keep: 5 }, () => (started.resolve(), hang()));
@@ -224,6 +231,7 @@ describe.runIf(requirePeer('quorate'))('the history', () => {
       sizes.push((await reader.schedules.history('sync')).length);
       cluster.kill(app);
     }
-    expect(Math.max(...sizes)).toBeLessThanOrEqual(7);
+    // Three lost runs are kept besides the current run and the runs that it has made skip.
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(9);
   });
 });

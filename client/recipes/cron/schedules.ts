@@ -41,6 +41,8 @@ export interface PastRun {
   readonly token: number | undefined;
   /** The first line of the error, if the run failed. */
   readonly error: string | undefined;
+  /** Set if the run is `failed` because a stop, a forced release or an outage has ended it, and not its job. */
+  readonly wasInterrupted?: true;
 }
 
 /** A summary of one schedule, returned by {@link Schedules.list}. */
@@ -257,6 +259,7 @@ function pastRuns(byKey: Parameters<typeof newestRuns>[0], keys: ScheduleKeys): 
     lateMs: run.startedAt === undefined ? undefined : Math.max(0, run.startedAt - slot),
     token: run.token,
     error: run.error,
+    ...(run.wasInterrupted && { wasInterrupted: true }),
   }));
 }
 
