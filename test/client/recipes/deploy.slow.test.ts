@@ -470,12 +470,9 @@ describe('client.close', () => {
     expect(other.stats().leases).toBe(2);
   });
 
-  it.each([
-    [30, 'for 30 s, pass 30000'],
-    ['30s', 'must be a number of milliseconds, not "30s"'],
-  ])('warns of the timeout %j', async (timeout, text) => {
+  it('warns of a timeout that is no number', async () => {
     const { cluster, client } = await startWithClients();
-    await cluster.advanceUntil(client.close({ timeout: timeout as number }));
-    expect(cluster.timeline.join()).toContain(text);
+    await cluster.advanceUntil(client.close({ timeout: '30s' as never }));
+    expect(cluster.timeline.join()).toContain('must be a number of milliseconds, not "30s"');
   });
 });

@@ -472,9 +472,9 @@ describe('the REST API at /locks/{name}', () => {
     await expect.poll(() => waitingFor(name)).toBe(1);
     return waiting;
   }
-  const waitingFor = (name: string): number => member.node.machine.grants.queue(name)?.waiting.length ?? 0;
+  const waitingFor = (name: string): number => member.node.machine.grants.queue(`mutex/${name}`)?.waiting.length ?? 0;
 
-  const leaseOfWaiter = (): bigint => member.node.machine.grants.queue('a')?.waiting[0]?.lease ?? 0n;
+  const leaseOfWaiter = (): bigint => member.node.machine.grants.queue('mutex/a')?.waiting[0]?.lease ?? 0n;
 
   /** Holds the lock `a` and queues a request with a long TTL. The returned function releases it, and returns the response. */
   async function queueBehindHolder(): Promise<() => Promise<HttpResponse>> {
@@ -535,7 +535,7 @@ describe('the REST API at /locks/{name}', () => {
       await json('/locks/a');
       return handOver(...args);
     };
-    await member.leases.revoke(member.node.machine.grants.queue('a')?.firstHolder?.lease ?? 0n);
+    await member.leases.revoke(member.node.machine.grants.queue('mutex/a')?.firstHolder?.lease ?? 0n);
     await expect.poll(() => member.node.machine.leases.size).toBe(0);
   });
 

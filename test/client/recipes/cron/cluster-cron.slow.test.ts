@@ -288,7 +288,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       const options = { name: newJob().name, timezone: 'UTC' };
       const cluster = await clusterCron(client, options);
       await expect(clusterCron(client, options)).rejects.toThrow('close that one first');
-      await expect(client.cron(options.name, { rule: '* * * * *', ...options }, () => undefined)).rejects.toThrow(
+      await expect(client.cron(options.name, { rule: '* * * * *', timezone: 'UTC' }, () => undefined)).rejects.toThrow(
         'close that one first',
       );
       await cluster.close();
