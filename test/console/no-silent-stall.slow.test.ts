@@ -108,7 +108,7 @@ describe.runIf(requirePeer('quorate'))('every recipe', () => {
       lock: 'taken over, rejects',
       once: 'taken over, rejects',
       lead: 'taken over',
-      partitions: 'partitions-failing',
+      partitions: 'taken over',
       feed: 'taken over',
       queue: 'taken over',
       cron: expect.stringMatching(/taken over|schedule-failing/),

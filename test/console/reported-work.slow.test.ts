@@ -132,7 +132,8 @@ describe.runIf(requirePeer('quorate'))('reported work', () => {
     expect(await findings()).toMatchObject([{ code: 'partitions-failing', what }]);
     expect(await metrics()).toContain('quorate_work_stuck_items{problem="partitions-failing"} 2\n');
     isBroken = false;
-    await clock.advance(15_000);
+    // The fifth backoff ends within 30 s, and the next run must last 10 s.
+    await clock.advance(41_000);
     expect(await findings()).toEqual([]);
   });
 

@@ -8,9 +8,10 @@ import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../runtime/worker.js';
 import type { Assignment } from '../sets/assignment.js';
 import { HANDOVER_MS, type ItemSource, type SetSpec } from '../sets/item-source.js';
+import { PARTITION_POLICY } from '../sets/set-policy.js';
 import { runSetWorker } from '../sets/set-worker.js';
 
-/** A partition that this worker owns. Both of its signals abort when a handover begins, or when the partition is lost. */
+/** One run of a partition. Both of its signals abort when a handover begins, the partition is lost, or the run fails. */
 export interface Partition extends Assignment {
   /** The number of the partition, from 0 to `count - 1`. */
   readonly index: number;
@@ -51,8 +52,9 @@ export class Partitions {
   }
 
   /**
-   * Joins as a worker, and calls `body` for each partition that it gets. If `body` throws, it is logged and called
-   * again. If it returns early, the worker keeps the partition. Resolves when `signal` or `close` has stopped the worker.
+   * Joins as a worker, and calls `body` for each partition that it gets. If `body` throws, the error is logged, and the
+   * partition runs again after a backoff of 1 to 30 s, possibly on another worker. If `body` returns early, the worker keeps
+   * the partition. Resolves when `signal` or `close` has stopped the worker.
    *
    * @throws INVALID_ARGUMENT if the running workers use another `count`.
    * @example
@@ -68,6 +70,7 @@ export class Partitions {
     const { name, count, rebalanceDelay, stopTimeout } = this.#settings;
     const spec: SetSpec = {
       noun: 'partition',
+      policy: PARTITION_POLICY,
       label: `the partitions ${JSON.stringify(name)}`,
       metricName: name,
       prefix: partitionsPrefix(name),

@@ -46,7 +46,7 @@ export class Balancer {
     this.#board = board;
     this.#spec = spec;
     this.#canRun = canRun;
-    this.#pins = new Pins(spec.noun);
+    this.#pins = new Pins(spec.policy.stallPin);
   }
 
   isPinned(id: string): boolean {
@@ -69,7 +69,7 @@ export class Balancer {
     const failing = this.#failingClaims();
     const planned = this.#followPlan(now);
     const claims = failing.length > 0 ? failing : planned.claims;
-    const isAnyFree = board.freeFailing.size + (this.#spec.noun === 'item' ? board.free.size : 0) > 0;
+    const isAnyFree = board.freeFailing.size + (this.#spec.policy.waitsForPlan ? 0 : board.free.size) > 0;
     if (claims.length > 0 || !isAnyFree || board.isSuspect(this.#self))
       return { claims, keep: planned.keep, waitMs: Math.min(planned.waitMs, pinMs) };
     const overdue = this.#overdueClaims(now);
@@ -173,13 +173,13 @@ export class Balancer {
     return Math.ceil((total.healthy + total.failing) / workers.size);
   }
 
-  /** A partition waits for the worker that the plan names, unless it is failing. */
+  /** Returns the free items that have waited too long for the worker that the plan names. */
   #overdueClaims(now: number): readonly string[] {
     const { freeFailing, fresh, free, activeAt } = this.#board;
-    const { noun, rebalanceDelay } = this.#spec;
+    const { policy, rebalanceDelay } = this.#spec;
     const urgentAt = now - OVERDUE_MS.urgent;
     if (activeAt > urgentAt) return [];
-    const delayed = noun === 'item' ? free.freeSince(now - OVERDUE_MS.afterDelay - rebalanceDelay) : [];
+    const delayed = policy.waitsForPlan ? [] : free.freeSince(now - OVERDUE_MS.afterDelay - rebalanceDelay);
     return this.#firstBatch(freeFailing.freeSince(urgentAt), fresh.freeSince(urgentAt), delayed);
   }
 

@@ -33,9 +33,9 @@ export class HungCallbacks {
   /** Records a stall. Call `remove` when the callback has ended. */
   add(handle: object, id: string, work: string): void {
     const deps = this.#deps;
-    const { noun, label } = this.#spec;
+    const { policy, label } = this.#spec;
     const needsRestart = this.#isSuspect;
-    if (noun === 'partition')
+    if (!policy.runsBesideStalled)
       return deps.tasks.abandoned.add(deps, handle, { work, blocks: label, index: Number(id), needsRestart });
     this.#items.set(handle, id);
     this.#count(id, 1);

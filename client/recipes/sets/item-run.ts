@@ -3,7 +3,6 @@ import { shortClientName } from '#common/client-name.js';
 import { type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
 import { OUTCOME_TEXT_LENGTH_MAX, SERIES_GAP_MS } from '#common/work-outcomes.js';
 import { pause } from '../../calls/waiting.js';
-import { backoffMs } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
@@ -36,7 +35,7 @@ export interface RunHost {
 
 export class ItemRun {
   readonly id: string;
-  /** The argument of the current run. The runs of a partition share one. */
+  /** The argument of the current run, or of the next one after an error. */
   assignment: Assignment;
   /** Resolves when the function has returned or stalled, or when it has ended after a stop. */
   readonly running: Promise<void>;
@@ -94,11 +93,11 @@ export class ItemRun {
   }
 
   async #run(inherited: StoredFailure | undefined, abandon: () => void): Promise<void> {
-    const { worker, spec, source } = this.#host;
+    const { worker, source } = this.#host;
     const { clock, logger } = worker.deps;
     if (inherited !== undefined && inherited.backoffMs > 0)
       await this.#wait(inherited.seenAt + Math.min(inherited.backoffMs, JITTERED_MS_MAX) - clock.now());
-    for (let errors = 1; this.#mayStart; errors += 1) {
+    while (this.#mayStart) {
       const { assignment } = this;
       const prepared = source.prepare(this.id, assignment);
       const body = typeof prepared === 'function' ? prepared : await prepared.catch((error) => this.#reject(error));
@@ -108,9 +107,9 @@ export class ItemRun {
       if (end.fate === 'unstarted') return;
       if (end.fate === 'done') return this.#returned();
       if (end.fate === 'interrupted') return logLateError(logger, `the ended ${this.#name}`, end.error);
-      const delayMs = this.#threw(end, errors);
+      const delayMs = this.#threw(end);
       worker.warn(`${this.#names.text} failed and starts again: ${messageOf(end.error)}`, end.error);
-      if (spec.noun === 'item' && this.#mayStart) {
+      if (this.#mayStart) {
         // The loops, connections and listeners of the failed run must not pile up beside the next runs.
         this.assignment = this.#assign(assignment.token);
         assignment.end('the callback has failed');
@@ -191,51 +190,43 @@ export class ItemRun {
   }
 
   /** Records an error, unless an outage has caused it or it is excused, and returns the delay before the next run. */
-  #threw({ fate, error, causes }: Thrown, errors: number): number {
-    const { worker, spec } = this.#host;
-    const { clock, random } = worker.deps;
+  #threw({ fate, error, causes }: Thrown): number {
+    const { clock, random } = this.#host.worker.deps;
     const durationMs = clock.now() - this.#startedAt;
-    const quickMs = spec.noun === 'partition' ? backoffMs(errors, random) : undefined;
     const isExcused = fate === 'excused';
     this.#excuses = durationMs < SERIES_GAP_MS ? this.#excuses + Number(isExcused) : 0;
-    if (isExcused || causes.includes('outage')) return quickMs ?? jitteredDelayMs(1, durationMs, random);
-    if (spec.noun === 'item') this.#fail('error', error, durationMs);
-    else this.#countHere(durationMs);
-    const delayMs = quickMs ?? this.failure?.backoffMs ?? 0;
+    if (isExcused || causes.includes('outage')) return jitteredDelayMs(1, durationMs, random);
+    const delayMs = this.#fail('error', error, durationMs).backoffMs;
     this.#report('failed', { count: this.failuresHere, durationMs, delayMs, error });
     return delayMs;
   }
 
-  #countHere(durationMs: number): void {
-    this.failuresHere = durationMs < SERIES_GAP_MS ? this.failuresHere + 1 : 1;
-  }
-
-  #fail(kind: ItemFailure['kind'], error: unknown, durationMs: number): void {
+  #fail(kind: ItemFailure['kind'], error: unknown, durationMs: number): ItemFailure {
     const { worker, spec, blame } = this.#host;
     const { lease, deps } = worker;
     const { failures = 0, tried = [], longestMs = 0 } = this.failure ?? {};
     const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
-    const hasBackoff = spec.noun === 'item' && kind !== 'invalid';
     const ms = faultMsOf(durationMs, this.#isRetry, kind === 'stall' ? spec.progressTimeout : 0);
-    this.#countHere(durationMs);
+    this.failuresHere = durationMs < SERIES_GAP_MS ? this.failuresHere + 1 : 1;
     this.failure = {
       kind,
       failures: failures + 1,
       error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
       client: shortClientName(deps.instance),
       tried: [...others, lease.id].slice(-TRIED_MAX),
-      backoffMs: hasBackoff ? jitteredDelayMs(failures + 1, durationMs, deps.random) : 0,
+      backoffMs: kind === 'invalid' ? 0 : jitteredDelayMs(failures + 1, durationMs, deps.random),
       // The first failed run may have worked for most of its duration.
       longestMs: failures > 1 ? Math.max(longestMs, ms) : ms,
     };
     blame.failed(this.id, { failures: failures + 1, ms }, deps.clock.now());
     this.#host.onChange(this.id);
+    return this.failure;
   }
 
-  /** A stalled item has a new owner at once, which waits for the backoff. A partition may wait for `rebalanceDelay`. */
+  /** The next owner waits for the backoff. If no worker may run the item, it waits for a replacement worker instead. */
   #stallReport(): CallbackReport {
-    const { noun, rebalanceDelay } = this.#host.spec;
-    return this.#outcome('stalled', { delayMs: noun === 'item' ? JITTERED_MS_MAX : rebalanceDelay });
+    const { policy, rebalanceDelay } = this.#host.spec;
+    return this.#outcome('stalled', { delayMs: policy.runsBesideStalled ? JITTERED_MS_MAX : rebalanceDelay });
   }
 
   #report(end: 'failed' | 'returned', fields: Partial<CallbackReport>): void {

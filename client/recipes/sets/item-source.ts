@@ -4,6 +4,7 @@ import type { CallbackTrace } from '../runtime/callback-trace.js';
 import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Worker } from '../runtime/worker.js';
 import type { Assignment } from './assignment.js';
+import type { SetPolicy } from './set-policy.js';
 
 /** The default `stopTimeout`. */
 export const HANDOVER_MS = 10_000;
@@ -29,11 +30,9 @@ export interface ItemNames {
 
 /** One call of `run`, which can span several leases. */
 export interface SetSpec {
-  /**
-   * A partition starts again within a second, and only a stall moves it. Its worker does not run it beside a stalled callback.
-   * An item has a backoff, moves after repeated errors too, and must get further runs even if it has hung on all workers.
-   */
+  /** Names an item in messages, and in the kinds of reports. */
   readonly noun: 'partition' | 'item';
+  readonly policy: SetPolicy;
   /** Describes the set, such as `the partitions "mail"`. */
   readonly label: string;
   /** The name in the metric `partitions.owned`. */

@@ -88,7 +88,6 @@ export class OwnedItems {
   moveFailing(ids: Iterable<string>): void {
     const board = this.#board;
     const { worker, spec } = this.#host;
-    if (spec.noun === 'partition') return;
     let placement: Placement | undefined;
     for (const id of ids) {
       const run = this.runs.get(id);
@@ -98,7 +97,7 @@ export class OwnedItems {
       const errorsMax = failure.kind === 'invalid' || board.isSuspect(worker.lease.id) ? 1 : ERRORS_PER_WORKER;
       if (failuresHere < errorsMax || stored.failures !== failure.failures) continue;
       placement ??= new Placement(board);
-      if (placement.hasBetterWorker(worker.lease.id, failure)) run.end('the item is moving to another worker');
+      if (placement.hasBetterWorker(worker.lease.id, failure)) run.end(`the ${spec.noun} is moving to another worker`);
     }
   }
 
@@ -139,8 +138,7 @@ export class OwnedItems {
     const runs = [...this.runs.values()];
     for (const { assignment } of runs) assignment.windDown('the worker is stopping');
     const drained = new AbortController();
-    // Partitions move together, when the lease is revoked.
-    if (spec.noun === 'item' && worker.stopSignal.aborted)
+    if (spec.policy.releasesEarly && worker.stopSignal.aborted)
       releaseEarly(worker, spec.prefix, runs, drained.signal).catch((error: unknown) => {
         if (!drained.signal.aborted)
           worker.warn(`its items move only when all have stopped: ${messageOf(error)}`, error);

@@ -1,32 +1,24 @@
 import type { ItemFailure } from '#common/recipes/sets.js';
+import type { BackoffPolicy } from '../../core/backoff.js';
 import { BoundedMap } from '../../lib/bounded-map.js';
-import type { SetSpec } from './item-source.js';
 import { Probation } from './probation.js';
 
 /** How long an item stays, by the reason of its arrival: it was overdue, or has failed only on other workers. */
 const PIN_MS = { overdue: 30_000, error: 1_800_000, invalid: 1_800_000 } as const;
-/**
- * How long an item stays after a stall has moved it. One stall does not prove that its former worker is broken, so the time
- * starts at `baseMs`, and doubles with each further move.
- */
-const STALL_PIN_MS = {
-  partition: { baseMs: 30_000, maxMs: 1_800_000 },
-  item: { baseMs: 300_000, maxMs: 1_800_000 },
-} as const;
 /** The most items whose earlier stays are remembered. */
 const PROBATIONS_MAX = 4_096;
 
 /** The items that stay with a worker for a while, even beyond its share. */
 export class Pins {
-  readonly #noun: SetSpec['noun'];
+  readonly #stallPin: BackoffPolicy;
   readonly #endsAt = new Map<string, number>();
   readonly #healthy = new Set<string>();
   readonly #probations = new BoundedMap<string, Probation>(PROBATIONS_MAX);
   /** No pin ends before this time. */
   #nextEndAt = Infinity;
 
-  constructor(noun: SetSpec['noun']) {
-    this.#noun = noun;
+  constructor(stallPin: BackoffPolicy) {
+    this.#stallPin = stallPin;
   }
 
   get healthyCount(): number {
@@ -72,7 +64,7 @@ export class Pins {
   }
 
   #probationOf(id: string): Probation {
-    const probation = this.#probations.get(id) ?? new Probation(STALL_PIN_MS[this.#noun]);
+    const probation = this.#probations.get(id) ?? new Probation(this.#stallPin);
     this.#probations.set(id, probation);
     return probation;
   }

@@ -165,7 +165,7 @@ export class SetBoard {
   }
 
   #readItem(id: string, keys: ReadonlyMap<string, KeyValue>, exists: boolean, now: number): Entry {
-    const { prefix, noun } = this.#spec;
+    const { prefix, policy } = this.#spec;
     const before = this.entry(id);
     const owner = keys.get(ownerKey(prefix, id));
     const failure = this.#readFailure(id, keys, exists, now);
@@ -178,7 +178,7 @@ export class SetBoard {
         ? before.isFresh || (this.#isLoaded && !before.exists)
         : this.#isWorker(before.owner.lease);
     const isFailing = failure !== undefined || this.#hung.has(id);
-    return { exists, owner, failure, isFailing, isFresh: isFresh && noun === 'item' };
+    return { exists, owner, failure, isFailing, isFresh: isFresh && !policy.waitsForPlan };
   }
 
   #readFailure(

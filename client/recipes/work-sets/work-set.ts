@@ -17,6 +17,7 @@ import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkDeps, type WorkerOptions } from '../runtime/worker.js';
 import type { Assignment } from '../sets/assignment.js';
 import { HANDOVER_MS, type SetSpec } from '../sets/item-source.js';
+import { WORK_SET_POLICY } from '../sets/set-policy.js';
 import { runSetWorker } from '../sets/set-worker.js';
 import { decodeItem, type ItemSettings } from './item-settings.js';
 import { type ItemStatus, readStatus, readStatuses } from './item-status.js';
@@ -134,6 +135,7 @@ export class WorkSet<Value> {
     };
     const spec: SetSpec = {
       noun: 'item',
+      policy: WORK_SET_POLICY,
       label: `the work set ${JSON.stringify(name)}`,
       metricName: workSetPrefix(name).slice(0, -1),
       prefix: workSetPrefix(name),

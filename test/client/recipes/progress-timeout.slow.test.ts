@@ -342,7 +342,10 @@ describe('stalled partitions', () => {
     );
     await cluster.advance(30_000);
     isDown = false;
-    await cluster.advance(45_000);
+    // The hung runs stall again, and wait for their backoff. The shares count them once they have recovered, 40 s later.
+    await cluster.advance(13_000);
+    expect(layout()).not.toContain('-');
+    await cluster.advance(41_000);
     expect(layout().split('').toSorted().join('')).toBe('xxyyzz');
   });
 

@@ -177,9 +177,25 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
     const { client, join, startsIn } = await openWorkers({ count: 1 });
     let calls = 0;
     join(client, ({ signal }) => ((calls += 1) < 3 ? Promise.reject(new Error('no')) : aborted(signal)));
-    expect(await startsIn(1_000)).toBe(3);
+    // The backoffs are 1 to 1.5 s, and 2 to 3 s.
+    expect([await startsIn(990), await startsIn(2_000), await startsIn(12_000)]).toEqual([1, 1, 1]);
     await client.kv.delete('partitions/work/owners/0');
     expect(await startsIn(1_000)).toBe(1);
+  });
+
+  it('abort the signals of a failed run, and give its retry new signals under the same token', async () => {
+    const { client, join, startsIn } = await openWorkers({ count: 1 });
+    const runs: Partition[] = [];
+    join(client, (partition) => (runs.push(partition) === 1 ? Promise.reject(new Error('no')) : never()));
+    const abortedSignals = () => runs.map(({ signal, stopSignal }) => [signal.aborted, stopSignal.aborted]);
+    await startsIn(500);
+    expect(abortedSignals()).toEqual([[true, true]]);
+    await startsIn(1_500);
+    expect(abortedSignals()[1]).toEqual([false, false]);
+    const [failed, retry] = runs as [Partition, Partition];
+    expect([retry.index, retry.token]).toEqual([0, failed.token]);
+    expect(() => failed.assertHeld()).toThrow('GRANT_LOST');
+    retry.assertHeld();
   });
 
   it('stay in place when a worker with a different partition count is rejected', async () => {

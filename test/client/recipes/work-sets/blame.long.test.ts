@@ -25,8 +25,7 @@ const SHAPES: Record<string, Partial<Shape>> = {
 };
 const KINDS = [
   ...FAULTS.map((fault) => ({ noun: 'items', fault })),
-  { noun: 'partitions', fault: 'hang' },
-  { noun: 'partitions', fault: 'block' },
+  ...FAULTS.map((fault) => ({ noun: 'partitions', fault })),
 ] as const;
 
 /** The nightly run has every combination. Otherwise the kinds take turns. */

@@ -39,6 +39,11 @@ describe('partitions', () => {
   it('stay with healthy workers beside one on which all block', () =>
     checkBrokenWorkers({ count: 12, isPartitions: true }, 'block'));
 
+  const throwing = { count: 12, isPartitions: true };
+  it('keep running beside one that throws, which tries other workers', () => checkBrokenItem(throwing, 'throw'));
+  it('leave a worker on which all throw, and return after its repair', () => checkBrokenWorkers(throwing, 'throw'));
+  it('work again after an outage of their database', () => checkDatabaseOutage(throwing, 'throw', 40_000));
+
   /** The first partition of the worker `a` hangs there, and works elsewhere. */
   async function startWithStall(ageMs = 11 * MINUTE) {
     const fleet = await startFleet(12, { isPartitions: true });

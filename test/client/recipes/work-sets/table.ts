@@ -61,8 +61,8 @@ export async function checkBrokenItem(shape: Shape, fault: Fault): Promise<void>
   expect(shape.event === undefined ? others : repeated(others), 'restarts of other items').toEqual([]);
   expect(starts.some(({ key, worker }) => key === broken && worker !== firstWorker)).toBe(true);
   expect(fleet.notLive()).toEqual([]);
+  expect(starts.length - others.length).toBeLessThanOrEqual(40);
   if (!shape.isPartitions) {
-    expect(starts.length - others.length).toBeLessThanOrEqual(40);
     const status = await set.status(broken);
     expect(status).toMatchObject({ state: 'failing', error: expect.stringMatching(/is broken|progressTimeout/) });
     expect(status?.failures).toBeGreaterThanOrEqual(starts.length - others.length - 1);
