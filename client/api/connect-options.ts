@@ -32,7 +32,7 @@ export interface ConnectOptions extends PlainOptions {
   /** Receives the client's log messages. Default: warnings and errors become process warnings of type QuorateWarning. */
   readonly logger?: Logger;
   /** Has no effect: options are always checked. `false` throws INVALID_ARGUMENT. */
-  readonly strictOptions?: true;
+  readonly strictOptions?: boolean;
   /**
    * Makes mutexes, read-write locks and `@WithLock` wait for a lock that this process holds, as `client.locks` does,
    * instead of rejecting with GRANT_OWNED. A suspected self-deadlock logs a warning after 3 seconds. Default: false.

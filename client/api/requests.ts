@@ -174,9 +174,9 @@ function withConsistency(consistency: Consistency, options: RangeFields): RangeF
   return options;
 }
 
+/** Other fields are data, because the result of a read or transaction may serve as `{ revision }`. */
 function hasOneField(value: unknown, names: readonly string[]): boolean {
-  const [first = '', ...others] = Object.keys(Object(value) as object);
-  return names.includes(first) && others.length === 0;
+  return names.filter((name) => name in Object(value)).length === 1;
 }
 
 function checkTxn(conditions: readonly Condition[], success: readonly TxnOp[], failure: readonly TxnOp[]): void {

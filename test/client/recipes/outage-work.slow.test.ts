@@ -280,7 +280,7 @@ describe('the ttl of a schedule', () => {
   it.each([0, Infinity, '1h'])('is rejected if it is %s', async (ttl) => {
     const { client } = await startWithClients();
     const registering = cronWith({ ttl: ttl as number })(client, never);
-    await expect(registering).rejects.toThrow('the ttl of a schedule must be above 0');
+    await expect(registering).rejects.toThrow(/^INVALID_ARGUMENT: .*ttl.* must be .*, not /);
   });
 });
 

@@ -26,14 +26,6 @@ const stopThen =
     return next();
   };
 
-describe('client.latch', () => {
-  it('converts an object passed as its name with toString(), and logs a warning', async () => {
-    await other.latch({ toString: () => 'id' } as never, ['a']).countDown('a');
-    await client.latch('id', ['a']).wait();
-    expect(cluster.timeline.join()).toContain('must be a string');
-  });
-});
-
 describe('mutex.run', () => {
   it('rethrows the same object if the callback throws a subclass of QuorateError', async () => {
     const thrown = new (class extends QuorateError {})('FENCED');

@@ -219,7 +219,7 @@ describe('a work set', () => {
     expect(() => workSet(client, 'a/b', SETTINGS)).toThrow('without "/"');
     expect(() => workSet(client, 'a', { prefix: 'a/' } as never)).toThrow('Standard Schema');
     expect(() => workSet(client, 'a', { ...SETTINGS, count: 1 } as never)).toThrow('count');
-    expect(() => workSet({ state: 'connected' }, 'a', SETTINGS)).toThrow('0.10.0');
+    expect(() => workSet({ state: 'connected' }, 'a', SETTINGS)).toThrow('workSet takes a client');
     const other = workSet(client, 'connectors', { ...SETTINGS, prefix: 'users/' });
     await expect(other.run(never, { address: 'x'.repeat(1_025) })).rejects.toThrow('1025 bytes, and the limit is 1024');
     expect(await errorOf(cluster, other.run(never))).toMatchObject({
