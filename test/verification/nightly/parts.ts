@@ -50,6 +50,7 @@ export const PARTS: readonly Part[] = [
   { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(seed, minutes)] },
   { name: 'programs', share: 12, steps: ({ seed, minutes }) => [programsStep(seed, minutes)] },
   { name: 'findings', share: 4, steps: ({ seed, minutes }) => [programsStep(seed, minutes, 'findings')] },
+  { name: 'shared-locks', share: 2, steps: ({ seed, minutes }) => [programsStep(seed, minutes, 'shared-locks')] },
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },

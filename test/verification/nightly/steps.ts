@@ -38,7 +38,7 @@ export function simulatorStep(seed: number, minutes: number): Step {
   };
 }
 
-export function programsStep(seed: number, minutes: number, family?: 'findings'): Step {
+export function programsStep(seed: number, minutes: number, family?: 'findings' | 'shared-locks'): Step {
   const flags = family === undefined ? [] : [`--${family}`];
   return {
     name: `generated programs from the seed ${seed}`,
