@@ -51,6 +51,7 @@ export interface RunRecord {
 export interface SpecTiming {
   readonly overlap: 'forbid' | 'queue' | 'allow';
   readonly spread: number;
+  readonly retries: number;
 }
 
 const STATES: ReadonlySet<unknown> = new Set(['running', 'succeeded', 'failed', 'overlapped', 'missed']);
@@ -88,9 +89,10 @@ export function runFrom(text: string): RunRecord | undefined {
 }
 
 export function timingFrom(text: string): SpecTiming {
-  const { overlap, spread } = parseJsonObject(text);
+  const { overlap, spread, retries } = parseJsonObject(text);
   return {
     overlap: overlap === 'queue' || overlap === 'allow' ? overlap : 'forbid',
     spread: typeof spread === 'number' ? Math.max(0, spread) : 0,
+    retries: typeof retries === 'number' ? retries : 0,
   };
 }

@@ -59,7 +59,7 @@ export const history: Command = async ({ args, cluster }) => {
       { title: 'BY', of: ({ by }) => by },
       { title: 'LATE', of: ({ lateMs }) => (lateMs === undefined ? '' : formatDuration(lateMs)) },
       { title: 'TOOK', of: tookText },
-      { title: 'ERROR', of: ({ error }) => error },
+      { title: 'ERROR', of: ({ error, wasInterrupted }) => (wasInterrupted ? `(interrupted) ${error}` : error) },
     ],
     raw: ({ scheduledAt }) => scheduledAt.toISOString(),
   });

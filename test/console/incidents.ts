@@ -48,7 +48,7 @@ export async function stageStuckWork(worker: Client, other: Client, clock: TestC
 export async function stageShift({ client, clock }: Awaited<ReturnType<typeof startTimedMember>>): Promise<void> {
   const [api, worker] = [await client('api-1', ''), await client('worker-1', '')];
   await worker.cron('invoices', everyTenSeconds, failWith('the mail server refused the connection'));
-  await worker.cron('sync', everyTenSeconds, hang);
+  await worker.cron('sync', { ...everyTenSeconds, expectedDuration: 1_000 }, hang);
   const mail = worker.queue('mail', { value });
   inBackground(mail.process(failWith('mailbox is full'), { attempts: 1 }));
   for (const job of times(70)) await mail.add(`receipt ${job}`);

@@ -86,11 +86,11 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
       await clock.advance(seen.length === 0 ? 90_000 : MINUTE);
       seen.push(await codes());
     }
-    expect(seen).toEqual([[], [], ['schedule-failing']]);
+    expect(seen).toEqual([['run-interrupted'], ['run-interrupted'], ['schedule-failing']]);
   });
 
   it.each([
-    { rule: '* * * * *', ms: MINUTE, expected: [] },
+    { rule: '* * * * *', ms: MINUTE, expected: ['run-interrupted'] },
     { rule: '*/30 * * * *', ms: 30 * MINUTE, expected: ['schedule-failing'] },
   ])('is $expected if three old instances are killed in their runs of $rule', async ({ rule, ms, expected }) => {
     const { clock, codes, join } = await start();
@@ -106,14 +106,14 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
     const running: (() => void)[] = [];
     for (const name of 'abc') {
       const { app, freeze } = await freezable(name);
-      await app.cron('sync', { ...everyMinute, expectedDuration: 5 * MINUTE }, () => (running.push(freeze), hang()));
+      await app.cron('sync', everyMinute, () => (running.push(freeze), hang()));
       await clock.advance(name === 'a' ? MINUTE + 5_000 : 5_000);
     }
     for (const place of [0, 1, 2]) {
       running[place]?.();
       await clock.advance(MINUTE);
     }
-    expect([running.length, await codes()]).toEqual([3, []]);
+    expect([running.length, await codes()]).toEqual([3, ['run-interrupted']]);
   });
 
   it.each<[string, CronJob]>([
@@ -129,7 +129,7 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
     }
     const history: { state: string }[] = await json('cron', 'history', 'sync', '--namespace', 'shop/');
     expect(history.filter(({ state }) => state === 'lost' || state === 'failed')).toHaveLength(3);
-    expect(await codes()).toEqual([]);
+    expect(await codes()).toEqual(['run-interrupted']);
   });
 
   it('counts failed runs that outlast more intervals than the history keeps', async () => {
@@ -151,7 +151,7 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
       expect(await ctl('locks', 'force', 'shop/cron/sync', '--token', `${token}`)).toMatchObject({ code: 0 });
     }
     await clock.advance(2_000);
-    expect(await codes()).toEqual([]);
+    expect(await codes()).toEqual(['run-interrupted']);
   });
 
   it('counts runs that block their process beyond the TTL', async () => {
@@ -202,6 +202,63 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
     heal();
     await cluster.advance(20_000);
     expect(await app.schedules.history('sync')).toMatchObject([{ state: 'failed', wasInterrupted: true }]);
+  });
+});
+
+describe.runIf(requirePeer('quorate'))('run-interrupted', () => {
+  const throwsAtStop: CronJob = ({ stopSignal }) => aborted(stopSignal).then(() => stopSignal.throwIfAborted());
+
+  /** Starts an instance, and closes it `ms` later. */
+  async function deploy(
+    { client, clock }: Awaited<ReturnType<typeof start>>,
+    options: CronOptions,
+    job: CronJob,
+    ms: number,
+  ) {
+    const app = await client('old');
+    await app.cron('sync', options, job);
+    await clock.advance(ms);
+    await Promise.all([app.close({ timeout: 1_000 }), clock.advance(3_000)]);
+  }
+
+  it.each<[string, CronJob]>([
+    ['the run was lost', hang],
+    ['the schedule is closing', throwsAtStop],
+  ])('is a hint until the next success, if %s', async (error, job) => {
+    const member = await start();
+    const { client, clock, codes, ctl, findings, metrics, screen } = member;
+    await deploy(member, everyMinute, job, MINUTE + 2_000);
+    const what = expect.stringMatching(`shop/cron/sync has had 1 interrupted run .* on old: .*${error}`);
+    expect(await findings()).toMatchObject([{ code: 'run-interrupted', level: 'hint', what }]);
+    expect(JSON.stringify(await screen('overview'))).toContain('1 interrupted run');
+    expect(await metrics()).toContain('quorate_work_stuck{problem="run-interrupted"} 1\n');
+    const { output } = await ctl('cron', 'history', 'shop/cron/sync');
+    expect(output).toContain(job === hang ? 'lost' : '(interrupted)');
+
+    let runs = 0;
+    await (await client('new')).cron('sync', everyMinute, () => (runs += 1) === 1 && Promise.reject(new Error('down')));
+    await clock.advance(MINUTE);
+    expect([runs, await codes()]).toEqual([1, ['run-interrupted']]);
+    await clock.advance(MINUTE);
+    expect([runs, await codes()]).toEqual([2, []]);
+  });
+
+  it('omits a run until its last retry is interrupted too', async () => {
+    const member = await start();
+    const options = { ...everyMinute, retries: 1 };
+    await deploy(member, options, throwsAtStop, MINUTE + 2_000);
+    expect(await member.codes()).toEqual([]);
+    await deploy(member, options, throwsAtStop, 3_000);
+    expect(await member.codes()).toEqual(['run-interrupted']);
+  });
+
+  it('names a run whose retry a newer run has replaced', async () => {
+    const member = await start();
+    const options = { ...everyMinute, retries: 1 };
+    await deploy(member, options, throwsAtStop, MINUTE + 2_000);
+    await member.clock.advance(MINUTE);
+    await (await member.client('new')).cron('sync', options, hang);
+    expect(await member.codesEvery(2_000, 1)).toEqual(['run-interrupted']);
   });
 });
 

@@ -13,7 +13,7 @@ const fail = failWith('disk `full`');
 async function stageIncidents({ client, clock }: Awaited<ReturnType<typeof startTimedMember>>): Promise<void> {
   const [app, other] = [await client('app'), await client('other')];
   await app.cron('daily/report', everyTenSeconds, fail);
-  await app.cron('sync', { ...everyTenSeconds, keep: 2 }, hang);
+  await app.cron('sync', { ...everyTenSeconds, keep: 2, expectedDuration: 1_000 }, hang);
   const mail = app.queue('mail', { value });
   inBackground(mail.process(fail, { attempts: 1 }));
   for (const job of ['a', 'b']) await mail.add(job);
@@ -198,9 +198,12 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
   it('names the client of a hung run that has left the history, for a schedule with a slash', async () => {
     const { client, clock, findings, json } = await startTimedMember();
     const app = await client('app');
-    await app.cron('db/sync', everyTenSeconds, hang);
-    await clock.advance(15_000);
-    expect(await app.kv.delete({ prefix: 'cron/db%2Fsync/runs/' })).toMatchObject({ deleted: 1 });
+    let runs = 0;
+    await app.cron('db/sync', everyTenSeconds, () => (runs += 1) > 1 && hang());
+    await clock.advance(25_000);
+    expect(
+      await app.kv.delete(`cron/db%2Fsync/runs/${new Date(clock.wallTime() - 5_000).toISOString()}`),
+    ).toMatchObject({ deleted: 1 });
     await clock.advance(45_000);
     expect(await findings()).toMatchObject([{ code: 'run-hung', what: expect.stringMatching(/ on app$/) }]);
     expect(await json('cron', 'ls')).toMatchObject([{ currentRun: { by: 'app' } }]);
@@ -209,7 +212,7 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
   it('includes a hung run of a catch-up, but not the runs that a stopped instance has returned', async () => {
     const { client, clock, findings } = await startTimedMember();
     const app = await client('app');
-    const options = { ...everyTenSeconds, missed: { all: 5 } };
+    const options = { ...everyTenSeconds, missed: { all: 5 }, expectedDuration: 1_000 };
     for (const downMs of [55_000, 0]) {
       const schedule = await app.cron('sync', options, ({ stopSignal }) => aborted(stopSignal));
       await clock.advance(2_000);

@@ -25,6 +25,8 @@ type Facts = StuckWork & Readonly<Record<'short' | 'word' | 'age', string>>;
 interface Kind {
   /** Default: the member names the kind of object. */
   readonly subject?: (typeof SUBJECTS)[number];
+  /** Default: `warning`. */
+  readonly level?: Finding['level'];
   readonly describe: (facts: Facts) => Pick<Finding, 'headline' | 'what' | 'effect' | 'advice'>;
 }
 
@@ -54,6 +56,17 @@ const KINDS: Readonly<Record<string, Kind>> = {
       what: `a run of the schedule ${name} has been running for ${age}${client && ` on ${client}`}`,
       effect: count === 0 ? 'the run may never end' : 'later runs are skipped or wait until it ends',
       advice: `check that process, and restart it if the job hangs; \`quoratectl cron history ${word}\` shows the runs. If healthy runs take this long, set the schedule's expectedDuration`,
+    }),
+  },
+  'run-interrupted': {
+    subject: 'schedule',
+    // A healthy deploy causes it, so it must not fail `doctor --strict`.
+    level: 'hint',
+    describe: ({ name, short, word, count, client, error }) => ({
+      headline: `a run of ${short} was interrupted`,
+      what: `since its last success, the schedule ${name} has had ${pluralize(count, 'interrupted run')} that no instance has repeated, most recently${client && ` on ${client}`}: ${error || 'the run was lost'}`,
+      effect: 'the work may be incomplete until a run succeeds',
+      advice: `\`quoratectl cron trigger ${word}\` starts a run now. To repeat interrupted runs automatically, set the schedule's retries`,
     }),
   },
   'dead-letters': {
@@ -192,7 +205,15 @@ function findingOf(work: StuckWork): readonly Finding[] {
       ? work.items.map((item) => ({ ...item, name: shownKey({ id: item.name }) }))
       : work.items;
   const facts = { ...work, items, name, short: shortName(name), word: shellWord(name), age: formatDuration(ageMs) };
-  return [{ level: 'warning', code, ...kind.describe(facts), subjects: [subject], ...(items.length > 0 && { items }) }];
+  return [
+    {
+      level: kind.level ?? 'warning',
+      code,
+      ...kind.describe(facts),
+      subjects: [subject],
+      ...(items.length > 0 && { items }),
+    },
+  ];
 }
 
 /** Returns the name that the commands of quoratectl take. */

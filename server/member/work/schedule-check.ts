@@ -1,4 +1,4 @@
-/** Checks a cron schedule for runs that keep failing, hang or are overdue. */
+/** Checks a cron schedule for runs that keep failing, were interrupted, hang or are overdue. */
 import { ROOT, ScheduleKeys, slotOfKey, unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { lastFrom, runFrom, type RunRecord, timingFrom } from '#common/recipes/schedule-records.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -25,10 +25,12 @@ interface Schedule {
   readonly lock: ByteString;
   readonly runs: readonly KeyValue[];
   readonly mayOverlap: boolean;
+  readonly retries: number;
   /** How long ago the next run was due, or NaN. An instance moves that time on even if it skips a run. */
   readonly lateMs: number;
 }
 
+/** A run that has failed, was interrupted, or was lost. The `state` of a lost run is `running`. */
 interface FailedRun extends RunRecord {
   readonly slot: number;
   readonly revision: number;
@@ -46,17 +48,21 @@ export async function checkSchedule(
 ): Promise<readonly Problem[]> {
   const { keyIndex } = state.machine;
   const keys = new ScheduleKeys(object.prefix);
-  const { overlap, spread } = timingFrom(recordOf(keyIndex.live(keys.spec)));
+  const { overlap, spread, retries } = timingFrom(recordOf(keyIndex.live(keys.spec)));
   const schedule: Schedule = {
     keys,
     lock: object.namespace + ROOT + unescapeScheduleName(object.name),
     runs: keysUnder(state, keys.runs, RUNS_MAX),
     mayOverlap: overlap === 'allow',
+    retries,
     lateMs: now - (lastFrom(recordOf(keyIndex.live(keys.last)))?.next ?? NaN) - spread,
   };
   // The state can change while `failing` waits.
   const others = [...hung(state, schedule), ...overdue(state, schedule)];
-  return [...(await failing(state, schedule, lostRuns)), ...others];
+  const unfinished = unfinishedRuns(state, schedule);
+  const interruptions = interrupted(state, schedule, unfinished);
+  const failures = await failing(state, unfinished, lostRuns);
+  return [...(failures.length > 0 ? failures : interruptions), ...others];
 }
 
 function overdue(state: WorkState, { keys, lateMs }: Schedule): readonly Problem[] {
@@ -64,12 +70,12 @@ function overdue(state: WorkState, { keys, lateMs }: Schedule): readonly Problem
   return isOverdue ? [{ code: 'schedule-overdue', count: 1, ageMs: lateMs }] : [];
 }
 
-/** Skipped, unstarted and interrupted runs, and those in progress, neither count as failures nor end a series of them. */
-async function failing(state: WorkState, { keys, runs }: Schedule, lostRuns: Losses): Promise<readonly Problem[]> {
+/** Returns the runs since the last success, newest first, except those that were skipped, have not started or are in progress. */
+function unfinishedRuns(state: WorkState, { keys, runs }: Schedule): readonly FailedRun[] {
   const failed: FailedRun[] = [];
   for (const kv of runs.toReversed()) {
     const run = runFrom(recordOf(kv));
-    if (run === undefined || run.pending === 1 || run.wasInterrupted === true) continue;
+    if (run === undefined || run.pending === 1) continue;
     if (run.state === 'succeeded') break;
     const liveKey = keys.live + kv.key.slice(keys.runs.length);
     const isLost = run.state === 'running' && !state.machine.keyIndex.live(liveKey);
@@ -77,12 +83,45 @@ async function failing(state: WorkState, { keys, runs }: Schedule, lostRuns: Los
     const slot = slotOfKey(keys.runs, kv.key) ?? NaN;
     failed.push({ ...run, slot, revision: kv.modRevision, liveKey });
   }
+  return failed;
+}
+
+/** Reports the interrupted and lost runs that no instance will repeat. A retry replaces the record of its run. */
+function interrupted(
+  state: WorkState,
+  { runs, retries }: Schedule,
+  unfinished: readonly FailedRun[],
+): readonly Problem[] {
+  const ended = unfinished.filter(
+    (run) => run.wasInterrupted === true || (run.state === 'running' && run.pending === undefined),
+  );
+  if (ended.length === 0) return [];
+  // Runs start in order, so only the runs of the newest claim can be retried.
+  const newest = runs
+    .map((kv) => runFrom(recordOf(kv)))
+    .findLast((run) => run !== undefined && run.state !== 'overlapped');
+  const dropped = ended.filter(({ attempt, claim }) => attempt > retries || claim !== newest?.claim);
+  return dropped.length === 0 ? [] : [problemOf(state, 'run-interrupted', dropped)];
+}
+
+/** Interrupted runs neither count as failures nor end a series of them. */
+async function failing(
+  state: WorkState,
+  unfinished: readonly FailedRun[],
+  lostRuns: Losses,
+): Promise<readonly Problem[]> {
+  const failed = unfinished.filter(({ wasInterrupted }) => wasInterrupted !== true);
   if (failed.length < FAILURES_MIN) return [];
   const lost = failed.filter((run) => run.state === 'running');
   if (failed.length - lost.length + (await crashesAmong(lost, lostRuns)) < FAILURES_MIN) return [];
-  const { by, error } = failed[0] ?? {};
-  const ageMs = state.ageOf(failed.at(-1)?.revision ?? Infinity);
-  return [{ code: 'schedule-failing', count: failed.length, ageMs, client: shortened(by), error: shortened(error) }];
+  return [problemOf(state, 'schedule-failing', failed)];
+}
+
+/** `runs` is ordered newest first. */
+function problemOf(state: WorkState, code: Problem['code'], runs: readonly FailedRun[]): Problem {
+  const { by, error } = runs[0] ?? {};
+  const ageMs = state.ageOf(runs.at(-1)?.revision ?? Infinity);
+  return { code, count: runs.length, ageMs, client: shortened(by), error: shortened(error) };
 }
 
 /**

@@ -11,6 +11,7 @@ export const PROBLEM_CODES = [
   'schedule-failing',
   'schedule-overdue',
   'run-hung',
+  'run-interrupted',
   'dead-letters',
   'no-consumer',
   'feed-stalled',

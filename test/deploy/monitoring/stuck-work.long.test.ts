@@ -3,7 +3,9 @@ import { PROBLEM_CODES } from '../../../server/member/work/work-state.js';
 import { requirePeer } from '../../harness/etcd.js';
 import { runRuleTest } from './rule-test.js';
 
-const ALERTS: Readonly<Record<(typeof PROBLEM_CODES)[number], string>> = {
+/** A healthy deploy can cause `run-interrupted`, so it has no alert. */
+const ALERTING_CODES = PROBLEM_CODES.filter((code) => code !== 'run-interrupted');
+const ALERTS: Readonly<Record<(typeof ALERTING_CODES)[number], string>> = {
   'schedule-failing': 'QuorateScheduleFailing',
   'schedule-overdue': 'QuorateScheduleOverdue',
   'run-hung': 'QuorateRunHung',
@@ -20,7 +22,7 @@ const ALERTS: Readonly<Record<(typeof PROBLEM_CODES)[number], string>> = {
   'work-stalled': 'QuorateWorkStalled',
 };
 
-it.runIf(requirePeer('promtool')).each(PROBLEM_CODES)(
+it.runIf(requirePeer('promtool')).each(ALERTING_CODES)(
   'the alert for %s fires across a leader change, and not for a healthy cluster or a brief problem',
   async (problem) => {
     const series = (namespace: string, instance: string, values: string) => ({
@@ -47,3 +49,11 @@ it.runIf(requirePeer('promtool')).each(PROBLEM_CODES)(
     });
   },
 );
+
+it.runIf(requirePeer('promtool'))('no alert fires for an interrupted run', async () => {
+  const series = 'quorate_work_stuck{problem="run-interrupted",job="quorate",namespace="shop",instance="m0"}';
+  await runRuleTest({
+    input_series: [{ series, values: '1x120' }],
+    promql_expr_test: [{ expr: 'ALERTS', eval_time: '2h', exp_samples: [] }],
+  });
+});

@@ -10,7 +10,7 @@ const MINUTE = 60_000;
 it.each([
   { instances: 1, end: 'crashes', expected: ['schedule-failing'] },
   { instances: 3, end: 'crashes', expected: ['schedule-failing'] },
-  { instances: 1, end: 'closes', expected: [] },
+  { instances: 1, end: 'closes', expected: ['run-interrupted'] },
 ])(
   'a restart keeps $expected if one of $instances instances $end in each run',
   async ({ instances, end, expected }) => {

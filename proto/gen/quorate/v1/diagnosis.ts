@@ -438,6 +438,7 @@ export interface StuckWork {
    *   schedule-failing    the last `count` runs of a schedule failed or were lost
    *   schedule-overdue    no instance has started a run that is due
    *   run-hung            a run of a schedule does not end, and has blocked `count` later runs
+   *   run-interrupted     since the last success, `count` runs of a schedule were interrupted or lost, and not repeated
    *   dead-letters        a queue has `count` dead letters
    *   no-consumer         `count` jobs could run, but their queue has no consumer
    *   feed-stalled        changes wait for a feed whose cursor does not advance

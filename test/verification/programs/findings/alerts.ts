@@ -12,9 +12,13 @@ const rules: readonly Rule[] = parse(readFileSync(RULES_FILE, 'utf8')).groups.fl
   (group: { readonly rules: readonly Rule[] }) => group.rules,
 );
 
+function ruleOf(code: string): Rule | undefined {
+  return rules.find(({ expr }) => expr.includes(`quorate_work_stuck{problem="${code}"}`));
+}
+
 /** Returns the `for` of the alert for a problem code. */
 export function pendingMsOf(code: string): number {
-  const rule = rules.find(({ expr }) => expr.includes(`quorate_work_stuck{problem="${code}"}`));
+  const rule = ruleOf(code);
   const minutes = /^(\d+)m$/.exec(rule?.for ?? '0m')?.[1];
   if (rule === undefined || minutes === undefined) throw new Error(`${code} has no alert with a for in minutes`);
   return Number(minutes) * 60_000;
@@ -26,7 +30,8 @@ export class Alerts {
 
   /** Returns the codes whose alerts fire. */
   update(codes: readonly string[], now: number): readonly string[] {
-    this.#since = new Map(codes.map((code) => [code, this.#since.get(code) ?? now]));
+    const alerting = codes.filter((code) => ruleOf(code) !== undefined);
+    this.#since = new Map(alerting.map((code) => [code, this.#since.get(code) ?? now]));
     return [...this.#since].filter(([code, since]) => now - since >= pendingMsOf(code)).map(([code]) => code);
   }
 }

@@ -66,6 +66,7 @@ function mayReport(world: World, service: ServiceRun, code: string): boolean {
   // The alerts are checked instead.
   if (hasKillingDeploy(plan)) return true;
   if (code === unserved && isAway(world, service)) return true;
+  if (code === 'run-interrupted') return mayBeInterrupted(world, service);
   if (service.failure === undefined) return false;
   if (code === 'work-stalled') return now < lastStallAt(service) + STALLED_MS + LATENCY_MS;
   if (now >= recoveredAt(world, service)) return false;
@@ -82,15 +83,24 @@ function dueCodes({ now }: World, service: ServiceRun): readonly string[] {
   return [...(isFailing ? [recipeOf(service).failing?.code ?? ''] : []), ...(hasStalled ? ['work-stalled'] : [])];
 }
 
-/** Whether an outage keeps all processes from their work, so that a finding for unserved work is true. */
-function isAway({ now, plan }: World, service: ServiceRun): boolean {
+/** Whether a stop or an outage has hit a schedule since the start of its last success. */
+function mayBeInterrupted(world: World, service: ServiceRun): boolean {
+  const success = service.runs.findLast(
+    ({ hasReturned, endedAt = Infinity }) => hasReturned && endedAt < world.now - LATENCY_MS,
+  );
+  const since = success?.startedAt ?? 0;
+  return isAway(world, service, since) || service.runs.some(({ app, startedAt }) => startedAt >= since && !app.isOpen);
+}
+
+/** Whether an outage has kept all processes from their work at any time from `since` on. */
+function isAway({ now, plan }: World, service: ServiceRun, since = now): boolean {
   const returnMs = RETURN_MS + ttlOf(service) + delayOf(service);
   return plan.faults.some(
     (fault) =>
       'ms' in fault &&
       OUTAGES.some((kind) => kind === fault.kind) &&
       now >= fault.at &&
-      now < fault.at + fault.ms + returnMs,
+      since < fault.at + fault.ms + returnMs,
   );
 }
 

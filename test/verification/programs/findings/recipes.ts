@@ -36,7 +36,7 @@ export interface Recipe {
 const LEASE = { ttl: [3_000, 5_000, 20_000], outageGrace: [10_000, 900_000] };
 const BOUND_LEASE = { ...LEASE, releaseOnDisconnect: [true] };
 const WATCHED = { progressTimeout: [60_000], writes: [true] };
-/** Each run of a schedule outlasts several of its intervals. Without `expectedDuration`, the first one would seem to hang. */
+/** Each run of a schedule outlasts several of its intervals. */
 const CRON = { rule: '*/20 * * * * *', runMs: 70_000 };
 const JOB_MS = 500;
 /** The lasting items of a work set. Another item is added or deleted with each input. */
@@ -102,7 +102,7 @@ export const RECIPES: Readonly<Record<string, Recipe>> = {
     serve: ({ world, app, service }) =>
       app.client.cron(
         service.name,
-        { ...service.options, rule: CRON.rule, timezone: 'UTC', expectedDuration: CRON.runMs },
+        { ...service.options, rule: CRON.rule, timezone: 'UTC' },
         async ({ token, signal }) => {
           const run: Run = { app, item: '', token, startedAt: world.now };
           service.runs.push(run);
