@@ -83,6 +83,7 @@ export class ClientStream implements Stream {
   #isClosed = false;
   /** The connection is broken and delivers no more frames. */
   #isBroken = false;
+  #hasLostMessage = false;
   /** A close is on its way to the member, and a later cancellation cannot overtake it. */
   #isDisconnecting = false;
   /** Arrival time of the latest frame in each direction. Later frames never arrive before it. */
@@ -160,6 +161,7 @@ export class ClientStream implements Stream {
     }
     this.#inFlight += 1;
     this.#transmit('down', () => {
+      this.#hasLostMessage ||= this.#isBroken;
       if (this.#isBroken) return;
       this.#deps.client.run(() => {
         this.#unread.push(frame);
@@ -173,7 +175,8 @@ export class ClientStream implements Stream {
   #end(status: CallStatus): void {
     this.#untrack?.();
     if (this.#isBroken || this.#member?.process.isEnded === true) return;
-    this.#transmit('down', () => this.#notifyClient(status));
+    // A break that has lost a message also loses the status behind it.
+    this.#transmit('down', () => this.#notifyClient(this.#hasLostMessage ? BROKEN : status));
     this.#deps.over(this);
   }
 
