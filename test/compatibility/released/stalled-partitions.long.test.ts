@@ -26,6 +26,49 @@ describe.runIf(needsHistory())('partition workers of the current SDK and of the 
     }
   });
 
+  describe('with errors', () => {
+    async function startMixed() {
+      const fleet = await startFleet(9, { isPartitions: true, workerCount: 2 });
+      await fleet.startsIn(2_000, () => fleet.join('old', { open }));
+      return fleet;
+    }
+
+    it('move the partitions of a broken current worker, and return them after its repair', async () => {
+      const { world, working, startsIn, keysOf, shares } = await startMixed();
+      world.faultOf = (_, worker) => worker === 'a' && 'throw';
+      await startsIn(20_000);
+      expect([working.size, keysOf('a')]).toEqual([9, []]);
+      expect((await startsIn(600_000)).length).toBeLessThanOrEqual(15);
+      world.faultOf = () => false;
+      await startsIn(600_000);
+      expect([shares(), world.overlaps]).toEqual([[3, 3, 3], 0]);
+    });
+
+    it('stop moving a broken partition once the previous release owns it, and restart no other', async () => {
+      const { world, working, startsIn, keysOf } = await startMixed();
+      const [broken] = keysOf('a');
+      world.faultOf = (key) => key === broken && 'throw';
+      const first = await startsIn(120_000);
+      const later = await startsIn(120_000);
+      expect(new Set([...first, ...later].map(({ key }) => key))).toEqual(new Set([broken]));
+      expect(new Set(later.map(({ worker }) => worker))).toEqual(new Set(['old']));
+      world.faultOf = () => false;
+      await startsIn(2_000);
+      expect([working.size, world.overlaps]).toEqual([9, 0]);
+    });
+
+    it('run all partitions again after an outage of their database, and return to even shares', async () => {
+      const { world, working, startsIn, shares } = await startMixed();
+      world.faultOf = () => 'throw';
+      await startsIn(120_000);
+      world.faultOf = () => false;
+      await startsIn(45_000);
+      expect(working.size).toBe(9);
+      await startsIn(600_000);
+      expect([shares(), await startsIn(120_000), world.overlaps]).toEqual([[3, 3, 3], [], 0]);
+    });
+  });
+
   describe.each(['hang', 'block'] as const)('with the fault %s', (fault) => {
     it.each(['a', 'old'])('move the partitions of the broken worker %s', async (broken) => {
       const { world, working, join, startsIn, keysOf } = await startFleet(9, { isPartitions: true, workerCount: 2 });

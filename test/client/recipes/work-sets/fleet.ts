@@ -70,7 +70,10 @@ export async function startFleet(count: number, options: FleetOptions = {}, seed
         if (fault === false) working.set(key, start);
         else forget();
         const leftMs = (noticeAt ?? Infinity) - cluster.now;
-        if (leftMs <= 0 && fault === 'throw') throw new Error(`${key} is broken`);
+        if (leftMs <= 0 && fault === 'throw') {
+          signal.removeEventListener('abort', forget);
+          throw new Error(`${key} is broken`);
+        }
         if (leftMs <= 0) return fault === 'hang' ? aborted(signal) : never();
         reportProgress(item);
         await sleep(Math.min(0.4 * progressTimeout, leftMs), signal).catch(() => undefined);
