@@ -27,7 +27,7 @@ export const OUTCOME_TEXT_LENGTH_MAX = 200;
 export const BLOCKED_MS = 60_000;
 /** Failures, stalls or timeouts that are further apart do not belong to one series. */
 export const SERIES_GAP_MS = 600_000;
-/** Longer than the backoff of a partition, plus the time in which its next failure reaches every member. */
+/** Longer than the time in which the next failure of a quick run reaches every member. */
 const RECOVERY_MS_MIN = 10_000;
 
 /** Returns how long a run must last until its work has recovered, if the longest failed run has lasted `longestMs`. */

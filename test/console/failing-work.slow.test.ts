@@ -122,6 +122,15 @@ describe.runIf(requirePeer('quorate')).each(Object.entries(RECIPES))('%s', (code
   });
 });
 
+describe.runIf(requirePeer('quorate'))('a partition that throws on every worker', () => {
+  it('is reported without a gap while it moves and its new owner waits for the backoff', async () => {
+    const { client, watch } = await startWatching('partitions-failing');
+    const body = ({ index }: { index: number }) => index === 0 && fail();
+    for (const name of ['a', 'b']) inBackground((await client(name)).partitions('work', { count: 6 }).run(body));
+    expect(await watch(300)).toEqual([expect.closeTo(5, -1), expect.any(Number)]);
+  });
+});
+
 describe.runIf(requirePeer('quorate'))('a stalled partition', () => {
   it('is named by doctor and the event, which the console links to its set', async () => {
     const { client, clock, findings, ctl, screen } = await startTimedMember();

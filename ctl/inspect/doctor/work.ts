@@ -116,7 +116,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
       headline: `${short} has ${pluralize(count, 'failing partition')}`,
       what: `the runs of ${pluralize(count, 'partition')} of ${name} have ended with an error for ${age}, most recently${client && ` on ${client}`} for ${error}${count > 1 ? listOf('. Failing partitions: ', items, count) : ''}`,
       effect: 'the work of these partitions is not being done',
-      advice: `check the log of that client. If only one worker fails, stop it, and its partitions move. \`quoratectl partitions show ${word}\` lists the owners. If the set is no longer used, this finding ends after a day`,
+      advice: `check the log of that client. \`quoratectl partitions show ${word}\` lists the owners. If the set is no longer used, this finding ends after a day`,
     }),
   },
   'items-unowned': {

@@ -175,7 +175,7 @@ function afterBackoff(run: Run, { history }: PieceRecord): Run {
 }
 
 function failureOf(state: PieceState, { kind, name, item }: Piece): ItemFailure | undefined {
-  return kind === 'item' ? storedFailure(state, `${name}/`, item) : undefined;
+  return kind === 'election' ? undefined : storedFailure(state, `${name}/`, item);
 }
 
 /** Returns the run of the current holder, unless that holder has failed or returned, and runs nothing more. */
