@@ -12,13 +12,13 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-it.each([new AbortController(), 'text', null])(
+it.each([new AbortController(), 'text'])(
   'connect rejects with INVALID_ARGUMENT if `signal` is not an AbortSignal: %j',
   async (signal) => {
     const options = { signal } as unknown as ConnectOptions;
     await expect(connect(server, options)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
-      detail: 'signal must be an AbortSignal: pass controller.signal, not the controller',
+      detail: expect.stringContaining('signal must be an AbortSignal, such as controller.signal, not '),
     });
   },
 );

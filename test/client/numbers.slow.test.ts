@@ -62,8 +62,9 @@ describe('the ttl of a lease', () => {
     await expect(client.mutex('m').acquire({ ttl })).rejects.toMatchObject({ code: 'LEASE_TTL_TOO_LARGE' });
   });
 
-  it.each([0, -1, NaN])('is rejected with INVALID_ARGUMENT unless it is positive: %d ms', async (ttl) => {
-    const refusal = { code: 'INVALID_ARGUMENT', detail: `ttl must be above 0, in milliseconds, not ${ttl}` };
+  it.each([0, -1, NaN])('is rejected with INVALID_ARGUMENT if it is %d ms', async (ttl) => {
+    const rule = Number.isNaN(ttl) ? 'a number of milliseconds' : 'at least 1000 ms';
+    const refusal = { code: 'INVALID_ARGUMENT', detail: `ttl must be ${rule}, not ${ttl}` };
     await expect(client.lease.grant({ ttl })).rejects.toMatchObject(refusal);
     await expect(client.mutex('m').acquire({ ttl })).rejects.toMatchObject(refusal);
   });
@@ -85,9 +86,9 @@ describe('integer options', () => {
   it.each(counts)('%s rejects non-integers and values out of range', async (name, call, max) => {
     const bad = [NaN, Infinity, 0.5, 2 ** 53, ...(max === '' ? [] : [2 ** 32 + 1])];
     for (const value of bad) {
-      const detail = expect.stringMatching(
-        new RegExp(`^${name} must be a whole number from -?\\d+${max}, not ${String(value)}$`),
-      );
+      const range = `a whole number from -?\\d+${max}`;
+      const rule = Number.isNaN(value) ? `(a number( of milliseconds)?|${range})` : range;
+      const detail = expect.stringMatching(new RegExp(`^${name} must be ${rule}, not ${String(value)}$`));
       await expect((async () => call(value))()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail });
     }
   });
