@@ -2,7 +2,7 @@
  * Sends writes that have a `ttl`. Each key is attached to a lease that the client never renews or revokes. Keys with
  * close deadlines share a lease, but only if that lease is certain to outlast the TTL of each key.
  */
-import { type LeaseId } from '../core/ids.js';
+import type { LeaseId } from '../core/ids.js';
 import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.js';
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
 import { markAsKeyLease } from '../core/lock-loss.js';
