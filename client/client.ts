@@ -164,7 +164,7 @@ export class Client implements AsyncDisposable {
     this.#deps = deps;
     this.admin = deps.admin;
     defineWorkSets(this, (name, options) => new WorkSet(this.#recipeDeps, name, options));
-    defineLiveness(this, () => this.state === 'closed' || this.#tasks.restartReasons.isLive);
+    defineLiveness(this, () => this.state === 'closed' || this.#tasks.unfinished.isLive);
     this.#closing = new Closing({ ...deps, tasks: this.#tasks });
     const { endLoop } = this.#closing;
     const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
@@ -234,6 +234,11 @@ export class Client implements AsyncDisposable {
   /** @internal The client's clock, so that the timers of the framework integrations follow a test's virtual time. */
   get clock(): Clock {
     return this.#deps.clock;
+  }
+
+  /** @internal The `timeout` that `close` would have now by default. */
+  get defaultCloseTimeout(): number {
+    return Math.max(CLOSE_MS, this.#tasks.stopTimeouts.longestMs);
   }
 
   /** Starts building a transaction, which `commit` sends. See {@link Txn} for an example. */
@@ -439,7 +444,7 @@ export class Client implements AsyncDisposable {
   /** Returns the client's counters since `connect`, and the current numbers of requests, leases and watches. */
   stats(): Readonly<ClientStats> {
     const { count: leases, marginMsMin: leaseMarginMsMin } = this.lease;
-    const abandonedCallbacks = this.#tasks.abandoned.count;
+    const abandonedCallbacks = this.#tasks.unfinished.abandoned.length;
     return { ...this.#deps.stats(), leases, leaseMarginMsMin, abandonedCallbacks, watches: this.#watches.size };
   }
 
@@ -448,14 +453,15 @@ export class Client implements AsyncDisposable {
    * `observe` and `status` loops end. Admin calls and calls that wait for other clients reject with CLOSED. A lock that
    * is still held stays unavailable for its `lockDelay`.
    *
-   * Running callbacks get their `stopSignal` and `timeout` ms (default 5,000) to finish, and can use the client
-   * meanwhile. If they use all of that time, the client logs a warning, and `close` takes at most one more second. `close`
-   * is idempotent and never rejects.
+   * Running callbacks get their `stopSignal` and `timeout` ms to finish, and can use the client meanwhile. The default is
+   * 5,000, or the longest finite `stopTimeout` that the program has set for a running callback, if that is longer. If the
+   * callbacks use all of that time, the client logs a warning, and `close` takes at most one more second. `close` is
+   * idempotent and never rejects.
    *
    * A lock or election callback that awaits the first call loses its lock. For any other awaiting callback, `close`
    * resolves when the other callbacks and the pending writes have ended, and the client finishes closing when the callback
-   * has returned. If the async stack trace does not show the `await`, `close` first waits for its `timeout`, and the
-   * work counts as done only if the callback then returns at once.
+   * has returned. If the async stack trace does not show the `await`, `close` waits for its `timeout`, and the work
+   * runs again. In a callback, `void client.close()` avoids that.
    */
   close(options: { readonly timeout?: number } = {}): Promise<void> {
     const timeoutMs = closeTimeoutOf(this.#deps.logger, options ?? {});
@@ -492,7 +498,7 @@ export class Client implements AsyncDisposable {
   }
 
   async #close(givenMs: number | undefined): Promise<void> {
-    const timeoutMs = givenMs ?? CLOSE_MS;
+    const timeoutMs = givenMs ?? this.defaultCloseTimeout;
     const { caller, clock, board, memberEnded, end } = this.#deps;
     const deadlineAt = clock.now() + timeoutMs;
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
@@ -500,11 +506,11 @@ export class Client implements AsyncDisposable {
     // A callback may be inside a watch loop, latch or barrier, which must end for it to return. Mirrors keep working.
     this.#watches.close({ except: 'recipe' });
     this.schedules.close();
-    const overtimeMs = await this.#closing.drain(timeoutMs);
+    await this.#closing.drain(timeoutMs);
     this.#watches.refuseNew();
     this.#watches.close();
     this.#pool.close();
-    const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS - overtimeMs));
+    const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
     const isPatient = Number.isFinite(givenMs) || this.#deps.state() === 'connected';
     const revokeMs = isPatient ? leftMs : Math.min(leftMs, OUTAGE_LEAVE_MS);
     const endAt = clock.now() + leftMs;

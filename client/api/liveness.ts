@@ -1,4 +1,4 @@
-/** The public side of liveness. `recipes/runtime/restart-reasons.ts` decides it. */
+/** The public side of liveness. `recipes/supervision/unfinished-callbacks.ts` decides it. */
 import type { ClientState } from '../calls/caller.js';
 import { wrongType } from '../core/argument-types.js';
 

@@ -1,4 +1,4 @@
-/** The public side of the option `progressTimeout`. `recipes/runtime/watchdog.ts` enforces the limit. */
+/** The public side of the option `progressTimeout`. `recipes/supervision/supervise.ts` enforces the limit. */
 import { hasMethod, wrongType } from '../core/argument-types.js';
 import { invalid } from '../core/numbers.js';
 import { propertyOf } from '../core/quorate-error.js';

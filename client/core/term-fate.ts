@@ -31,11 +31,11 @@ export interface Resignation {
 
 /**
  * - `reportFailure`: report the error to the cluster. Only the first report of a term counts.
- * - `abortSignals`: stop the work that the callback has left running, because this process stays a candidate.
+ * - `abortLostSignal`: abort `lostSignal` after the resignation, because this process stays a candidate.
  * - `warn`: log the error as the reason for a new campaign.
  * - `logLateError`: log an error that no caller receives.
  */
-export type TermEffect = 'reportFailure' | 'abortSignals' | 'warn' | 'logLateError';
+export type TermEffect = 'reportFailure' | 'abortLostSignal' | 'warn' | 'logLateError';
 
 export interface TermDecision {
   readonly effects: readonly TermEffect[];
@@ -57,13 +57,13 @@ export function afterCallback(term: EndedTerm): TermDecision {
   if (term.isCanceled) return { effects: [], next: 'resign' };
   if (term.hasThrownAfterLoss) return { effects: [], next: 'campaign' };
   if (term.isClosing) return { effects: [], next: 'resign' };
-  if (term.end !== 'failed') return { effects: ['abortSignals'], next: 'resign' };
+  if (term.end !== 'failed') return { effects: ['abortLostSignal'], next: 'resign' };
 
   const effects: TermEffect[] = [];
   // The report precedes the resignation, because the process may exit as soon as `lead` rejects. Only the resignation
   // shows whether a lost lock is a failure.
   if (!term.isLockLost) effects.push('reportFailure');
-  if (term.restarts) effects.push('abortSignals');
+  if (term.restarts) effects.push('abortLostSignal');
   return { effects, next: 'resign' };
 }
 

@@ -1,4 +1,4 @@
-/** The table that classifies the error of a callback. The runner finds the causes, and the recipe acts. */
+/** The table that classifies the error of a callback. The supervisor finds the causes, and the recipe acts. */
 
 /** `graceTerm` is the term of a `lead` call with `outageGrace`. */
 export type WorkKind = 'job' | 'batch' | 'partition' | 'item' | 'cronRun' | 'once' | 'term' | 'graceTerm';

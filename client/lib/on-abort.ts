@@ -1,9 +1,11 @@
+import { markSeen } from './seen-aborts.js';
+
 /**
  * The callbacks that share one listener on an AbortSignal. With a listener per call, Node.js would warn of a memory
  * leak at 11 concurrent calls.
  */
 interface Waiting {
-  readonly callbacks: Set<{ readonly run: () => void }>;
+  readonly callbacks: Set<{ readonly run: () => void; readonly endsCall: boolean }>;
   readonly listener: () => void;
 }
 
@@ -13,8 +15,13 @@ const ignore = (): void => undefined;
 /**
  * Calls `callback` when `signal` is aborted, or immediately if it already is. Returns a function that unregisters the
  * callback. Unregistering the last callback also removes the listener from the signal.
+ * The callback usually ends a call, so the application that has passed `signal` counts as having seen its abort.
  */
-export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+export function onAbort(
+  signal: AbortSignal | undefined,
+  callback: () => void,
+  options?: { readonly endsCall: false },
+): () => void {
   // `fetch` also accepts null.
   if (signal === undefined || signal === null) return ignore;
   if (signal.aborted) {
@@ -22,7 +29,7 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
     return ignore;
   }
   const waiting = waitingAt.get(signal) ?? listenTo(signal);
-  const entry = { run: callback };
+  const entry = { run: callback, endsCall: options === undefined };
   waiting.callbacks.add(entry);
   return () => {
     if (!waiting.callbacks.delete(entry) || waiting.callbacks.size > 0) return;
@@ -38,7 +45,10 @@ function listenTo(signal: AbortSignal): Waiting {
   const callbacks: Waiting['callbacks'] = new Set();
   const listener = (): void => {
     waitingAt.delete(signal);
-    for (const { run } of callbacks) run();
+    for (const { run, endsCall } of callbacks) {
+      if (endsCall) markSeen(signal);
+      run();
+    }
   };
   const waiting = { callbacks, listener };
   waitingAt.set(signal, waiting);

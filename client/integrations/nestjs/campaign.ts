@@ -7,7 +7,7 @@ import type { Logger } from '../../lib/logger.js';
 import type { Term } from '../../recipes/locks/term.js';
 import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
-import { stopWatching } from '../../recipes/runtime/watchdog.js';
+import { stopWatching } from '../../recipes/supervision/supervise.js';
 import type { Job } from './find-jobs.js';
 
 /** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
@@ -48,8 +48,6 @@ export async function campaign(
         if (staysCandidate) term.abortAfterError();
       }
     }
-    // Background work must stop before another instance can lead.
-    term.requestStop(undefined);
   };
   let serving = Promise.resolve();
   const backoff = new RestartBackoff();

@@ -13,7 +13,8 @@ export interface JobsDeps {
   readonly client: Client;
   readonly modules: ModulesContainer;
   readonly logger: Logger;
-  readonly shutdownTimeoutMs: number;
+  /** Default: the timeout of `client.close`. */
+  readonly shutdownTimeoutMs: number | undefined;
   /** If false, the jobs are only checked. */
   readonly runsJobs: boolean;
 }
@@ -39,7 +40,7 @@ export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   async onModuleDestroy(): Promise<void> {
-    const { client, logger, shutdownTimeoutMs } = this.#deps;
+    const { client, logger, shutdownTimeoutMs = client.defaultCloseTimeout } = this.#deps;
     this.#stopping.abort(stopReason('the application is shutting down'));
     const stops = [...this.#started].map(([job, stop]) => stop().then(() => this.#started.delete(job)));
     await waitAtMost(client.clock, shutdownTimeoutMs, Promise.all(stops));

@@ -15,7 +15,10 @@ import { nestLogger } from './logger.js';
 
 /** Options of {@link QuorateModule.forRoot}. An unknown option fails the startup with INVALID_ARGUMENT. */
 export interface QuorateModuleOptions extends ClientSource {
-  /** How many ms the shutdown waits for running jobs, and later for the client's pending calls. Default: 5,000. */
+  /**
+   * How many ms the shutdown waits for running jobs, and later for the client's pending calls. Default: 5,000, or the
+   * longest finite `stopTimeout` for stopping a running callback, as in `client.close`.
+   */
   readonly shutdownTimeout?: number;
   /**
    * With `false`, no `@ClusterCron`, `@LeaderOnly` or `@EveryInstance` method runs, as a one-off script needs. The client
@@ -35,7 +38,6 @@ export interface QuorateModuleAsyncOptions {
 }
 
 const MODULE_OPTIONS: NamesOf<QuorateModuleOptions> = { ...SOURCE_OPTIONS, shutdownTimeout: true, jobs: true };
-const SHUTDOWN_MS = 5_000;
 const OPTIONS = Symbol('QuorateModuleOptions');
 
 /**
@@ -115,7 +117,7 @@ class QuorateJobsModule {}
 /** Opens the client, and closes it on shutdown unless the application provided it. */
 class Connection implements OnApplicationShutdown {
   readonly logger: Logger;
-  readonly shutdownTimeoutMs: number;
+  readonly shutdownTimeoutMs: number | undefined;
   readonly runsJobs: boolean;
   readonly #source: WithPasswordFile<ClientSource>;
   #own: Client | undefined;
@@ -123,8 +125,8 @@ class Connection implements OnApplicationShutdown {
   constructor(options: WithPasswordFile<QuorateModuleOptions>) {
     if (options === undefined) throw invalid('QuorateModule needs an options object', options);
     checkOptions('QuorateModule', options, MODULE_OPTIONS);
-    const { shutdownTimeout = SHUTDOWN_MS, jobs = true, ...source } = options;
-    checkMs('shutdownTimeout', shutdownTimeout);
+    const { shutdownTimeout, jobs = true, ...source } = options;
+    if (shutdownTimeout !== undefined) checkMs('shutdownTimeout', shutdownTimeout);
     checkBoolean('jobs', jobs);
     this.shutdownTimeoutMs = shutdownTimeout;
     this.runsJobs = jobs;
@@ -139,7 +141,7 @@ class Connection implements OnApplicationShutdown {
   }
 
   async onApplicationShutdown(): Promise<void> {
-    await this.#own?.close({ timeout: this.shutdownTimeoutMs });
+    await this.#own?.close({ timeout: this.shutdownTimeoutMs ?? this.#own.defaultCloseTimeout });
   }
 }
 

@@ -14,7 +14,7 @@ import { invalidArgument } from '../../core/quorate-error.js';
 import { runDetached } from '../runtime/callback-trace.js';
 import { reserveFrame } from '../runtime/nested-locks.js';
 import { commitWithRetries } from '../runtime/retry.js';
-import { hasLimit } from '../runtime/watchdog.js';
+import { hasLimit } from '../supervision/owned.js';
 import type { Logger } from '../../lib/logger.js';
 import { LATE_MS } from './calendar.js';
 import type { CronDeps } from './cron-deps.js';

@@ -1,28 +1,26 @@
 /** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
-import { createDeferred } from '#common/deferred.js';
 import { slotText } from '#common/recipes/schedule-keys.js';
 import { canceled, withTimeout } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError, textOf } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { retryCleanup } from '../runtime/cleanup.js';
-import { detectEarlyReturn } from '../runtime/early-return.js';
 import { recordFinished } from '../runtime/finished-work.js';
 import { logLateError } from '../runtime/late-errors.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
-import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
-import { runWork, type Work } from '../runtime/runner.js';
 import type { Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
-import { runWatched, type Stall, type Watched } from '../runtime/watchdog.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
-import { onAbort } from '../../lib/on-abort.js';
 import type { CronDeps } from './cron-deps.js';
 import type { Attempt } from './schedule-state.js';
 import { Claim, type ClaimArgs, type RunEnd } from './claim.js';
 import { acquireRunLock } from './run-lock.js';
 import { type CronJob, CronRun } from './run.js';
 import type { Spec } from './spec.js';
+import { POLICIES } from '../../core/callback-fate.js';
+import { ownedGrant } from '../locks/grant-ownership.js';
+import type { Stall, Startable } from '../supervision/owned.js';
+import { superviseWhenFree } from '../supervision/supervise.js';
 
 export interface RunArgs extends ClaimArgs {
   readonly name: string;
@@ -144,27 +142,40 @@ async function performOne(
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
 async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<RunEnd> {
-  const { deps, policy, now, signal, isInTime } = args;
+  const { deps, name, policy, local, now, signal, isInTime } = args;
   const { token } = grant;
   let startedAt = 0;
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
-  const name = policy.overlap === 'allow' ? undefined : ownerOf(args.name);
   const handle = new CronRun(attempt, grant);
-  const work: Work = {
-    kind: 'cronRun',
-    name,
+  const owned: Startable = {
+    ...ownedGrant(deps, grant),
+    handle,
+    lock: undefined,
     task: args.task,
-    lease: grant.heldOn,
-    owner: { stopSignal: signal },
-    traced: () => ({ target: 'cron', name: args.name, attempt: attempt.attempt, handle }),
+    waitSignal: signal,
+    name: policy.overlap === 'allow' ? undefined : ownerOf(name),
+    subject: 'the run',
+    describe: () => ownerOf(name),
+    traced: () => ({ target: 'cron', name, attempt: attempt.attempt, handle }),
+    // The limits also apply after a loss, because this instance's retry waits for the job. A closing client starts no retry.
+    canStall: () => !grant.signal.aborted || !deps.tasks.stopSignal.aborted,
+    mayStart: (waitedMs) => {
+      if (signal.aborted || !isInTime(attempt, waitedMs)) return false;
+      grant.assertHeld();
+      startedAt = now();
+      return true;
+    },
+    onStall: (stall) => {
+      grant.forfeit(stall.detail);
+      args.onTimeout?.(attempt, stall);
+    },
+    onLateError: (error) => logLateError(deps.logger, `an ended run of ${ownerOf(name)}`, error),
   };
-  const mayStart = (waitedMs: number): boolean => {
-    if (signal.aborted || !isInTime(attempt, waitedMs)) return false;
-    grant.assertHeld();
-    startedAt = now();
-    return true;
-  };
-  const run = await runWork(deps, work, mayStart, () => runJob(args, attempt, grant, handle));
+  const limits = { ...local.limits, signal, stopTimeout: local.stopTimeout };
+  const describe = (): CallbackRun => ({ owner: ownerOf(name), item: `the run ${slotText(attempt.slot)}` });
+  const run = await superviseWhenFree(owned, POLICIES.cronRun, limits, () =>
+    runObserved(deps.logger, describe, () => args.job(handle)),
+  );
   if (run.fate === 'unstarted') {
     if (signal.aborted && isInTime(attempt)) throw canceled(signal);
     return { state: 'missed' };
@@ -173,65 +184,13 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
   const lease = grant.heldOn;
   // The lease of a connected client is at risk only if the job has blocked the event loop.
   const wasBlocked = lease.state !== 'held' && deps.state() === 'connected';
-  const isOutage = lease.wasCutOff || (!wasBlocked && run.fate !== 'done' && run.causes.includes('outage'));
+  const isOutage = lease.wasCutOff || (!wasBlocked && 'causes' in run && run.causes.includes('outage'));
   const wasInterrupted = signal.aborted || grant.wasRemoved || isOutage;
   const failed: RunEnd = { ...ended('failed'), ...(wasInterrupted && { wasInterrupted }) };
   if (run.fate === 'done') return { ...failed, error: 'GRANT_LOST: another instance may have run it meanwhile' };
   grant.noteFailure(run.error);
   warn(args, attempt, 'the job failed', run.error);
   return { ...failed, error: firstLine(run.error) };
-}
-
-/** Settles like the job, but rejects with GRANT_LOST after a stall, or once a stopped job that has a `stopTimeout` loses its lock. */
-async function runJob(
-  { deps, name, job, signal, local: { stopTimeout, limits }, task, onTimeout }: RunArgs,
-  attempt: Attempt,
-  grant: Grant,
-  run: CronRun,
-): Promise<void> {
-  const describe = (): CallbackRun => ({
-    owner: ownerOf(name),
-    item: `the run ${slotText(attempt.slot)}`,
-  });
-  const timedOut = createDeferred<void>();
-  const forget = onAbort(signal, () => {
-    if ((stopTimeout ?? Infinity) < Infinity) onAbort(grant.signal, () => timedOut.resolve());
-  });
-  const cancelTimeout = enforceStopTimeout(deps, task, grant, { signal, stopTimeout });
-  const cancelReport = reportOverrun(deps, grant);
-  const onReturned = detectEarlyReturn(deps.logger, `a run of ${ownerOf(name)}`, grant.stopSignal);
-  let work: unknown;
-  let hasEnded = false;
-  const watched: Watched = {
-    subject: 'the run',
-    handle: run,
-    describe: () => ownerOf(name),
-    lease: grant.heldOn,
-    task,
-    // The limits also apply after a loss, because this instance's retry waits for the job. A closing client starts no retry.
-    isWatched: () => !hasEnded && (!grant.signal.aborted || !deps.tasks.stopSignal.aborted),
-    identify: () => ({ kind: 'lock-stalled', name: grant.firstName, token: grant.token }),
-    onStall: (stall) => {
-      // This wins the race with a job that returns because of its signal.
-      timedOut.resolve();
-      grant.forfeit(stall.detail);
-      onTimeout?.(attempt, stall);
-      Promise.resolve(work).catch((error: unknown) =>
-        logLateError(deps.logger, `an ended run of ${ownerOf(name)}`, error),
-      );
-    },
-  };
-  try {
-    work = runWatched(deps, limits, watched, () => runObserved(deps.logger, describe, () => job(run)));
-    await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
-    // `node-cron` does not report whether a job has returned or thrown.
-    if (grant.state !== 'lost' && task.external === undefined) onReturned();
-  } finally {
-    forget();
-    hasEnded = true;
-    cancelTimeout();
-    cancelReport();
-  }
 }
 
 /** Names a schedule to a callback observer. */

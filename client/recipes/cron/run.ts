@@ -17,7 +17,7 @@ export class CronRun {
   /**
    * Aborts whenever the job should return: together with {@link CronRun.signal}, and also with CLOSED when the schedule
    * or the client closes. In that case the run keeps its lock until the job returns, up to `stopTimeout`.
-   * A job that returns counts as succeeded, so throw to leave it unfinished: `run.stopSignal.throwIfAborted()`.
+   * To leave the run unfinished, call `run.stopSignal.throwIfAborted()`.
    */
   readonly stopSignal: AbortSignal;
   readonly #grant: Grant;
@@ -34,7 +34,7 @@ export class CronRun {
   get token(): number {
     return this.#grant.token;
   }
-  /** Aborts with GRANT_LOST when the run loses its lock, after which another instance may run the schedule. */
+  /** Aborts with GRANT_LOST when the run loses its lock, after which another instance may run the schedule, or has failed. */
   get signal(): AbortSignal {
     return this.#grant.signal;
   }

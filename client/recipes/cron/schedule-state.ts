@@ -4,6 +4,7 @@ import { type Last, lastFrom, runFrom, type RunRecord } from '#common/recipes/sc
 import type { Revision } from '../../core/ids.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { type StoredSpec, storedSpecFrom } from './spec.js';
+import { backoffDelayMs } from '../../core/backoff.js';
 
 /** One attempt to run a slot (a scheduled time). `attempt` counts from 1. */
 export interface Attempt {
@@ -43,8 +44,7 @@ interface StoredRun {
   readonly isLive: boolean;
 }
 
-const RETRY_MS = 1_000;
-const RETRY_MS_MAX = 60_000;
+const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 60_000 } as const;
 
 export function readScheduleState(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys): ScheduleState {
   const specEntry = keys.get(names.spec);
@@ -88,7 +88,7 @@ function retryOf(stored: StoredRun | undefined, retriesMax: number): readonly Re
   if (stored === undefined) return [];
   const { slot, run, recordRevision } = stored;
   if ((run.state !== 'failed' && run.state !== 'running') || run.attempt > retriesMax) return [];
-  const at = run.endedAt === undefined ? 0 : run.endedAt + Math.min(RETRY_MS * 2 ** (run.attempt - 1), RETRY_MS_MAX);
+  const at = run.endedAt === undefined ? 0 : run.endedAt + backoffDelayMs(RETRY_BACKOFF, run.attempt);
   return [{ slot, attempt: run.attempt + 1, at, recordRevision }];
 }
 

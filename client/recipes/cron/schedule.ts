@@ -3,7 +3,7 @@ import { createDeferred } from '#common/deferred.js';
 import { ScheduleKeys } from '#common/recipes/schedule-keys.js';
 import { cmp, type Condition } from '../../api/txn.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
-import { backoffMs } from '../../core/backoff.js';
+import { backoffDelayMs, backoffMs } from '../../core/backoff.js';
 import { usableOptions } from '../../core/option-names.js';
 import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { callbackObservers } from '../../lib/callback-observer.js';
@@ -55,8 +55,8 @@ const SLEEP_MS_MAX = 60_000;
 const OWN_EVENT_MS = 1_000;
 /** How often an instance checks whether its own earlier attempt of a run has returned. */
 const OWN_ATTEMPT_MS = 1_000;
-/** The base of the exponential backoff after an error. */
-const BACKOFF_BASE_MS = 1_000;
+/** The backoff after a first error. */
+const BACKOFF_BASE_MS = 2_000;
 
 /** This instance's participation in a schedule, returned by `client.cron`. */
 export class Schedule implements AsyncDisposable {
@@ -175,7 +175,7 @@ export class Schedule implements AsyncDisposable {
         failures += 1;
         this.#warn('failed and will retry', error);
         const maxMs = isAlarm(error) ? ALARM_PAUSE_MS : SLEEP_MS_MAX;
-        const pauseMs = Math.min(BACKOFF_BASE_MS * 2 ** failures, maxMs) + backoffMs(failures, random);
+        const pauseMs = backoffDelayMs({ baseMs: BACKOFF_BASE_MS, maxMs }, failures) + backoffMs(failures, random);
         await pause(clock, pauseMs, signal).catch(() => undefined);
       }
     }

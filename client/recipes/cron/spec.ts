@@ -12,7 +12,7 @@ import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
-import type { TimeLimits } from '../runtime/watchdog.js';
+import type { Limits } from '../supervision/owned.js';
 import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';
 
@@ -102,7 +102,7 @@ type LocalOptionName = 'ttl' | 'stopTimeout' | 'jobTimeout' | 'expectedDuration'
 export interface LocalOptions {
   readonly terms: LeaseTerms;
   readonly stopTimeout: number | undefined;
-  readonly limits: TimeLimits;
+  readonly limits: Limits;
   readonly expectedMs: number | undefined;
 }
 

@@ -21,13 +21,10 @@ import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-name
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Admission, Leave } from '../runtime/admission.js';
-import { detectEarlyReturn } from '../runtime/early-return.js';
 import type { AcquireHooks, AcquireOptions } from '../locks/acquire.js';
 import type { Grant } from '../locks/grant.js';
-import { runWithProgressTimeout } from '../locks/progress-timeout.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
-import { runHeld, type RunnerDeps } from '../runtime/runner.js';
 import { enclosingTasks } from '../runtime/running-tasks.js';
 import { isLoss } from '../runtime/under-lease.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -37,6 +34,10 @@ import { type RunDeps, runUnder } from '../locks/run-under.js';
 import { OnceRecord } from './once-record.js';
 import type { OnceResults } from './once-results.js';
 import { storeThroughOutage } from './once-store.js';
+import { POLICIES } from '../../core/callback-fate.js';
+import { ownedGrant } from '../locks/grant-ownership.js';
+import type { Owned, SupervisorDeps } from '../supervision/owned.js';
+import { supervise } from '../supervision/supervise.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
 export interface OnceOptions<Result, Output = Result> extends CallOptions, OutageOptions, ProgressOptions {
@@ -52,7 +53,10 @@ export interface OnceOptions<Result, Output = Result> extends CallOptions, Outag
   readonly codec?: Codec;
 }
 
-/** The function of `client.once`. `run` is its lock, with the fencing `token`, `signal` and `stopSignal`. */
+/**
+ * The function of `client.once`. `run` is its lock, with the fencing `token`, `signal` and `stopSignal`. If the function
+ * returns undefined after it has seen its stop, nothing is stored, and the call rejects with the reason of the stop.
+ */
 export type OnceFunction<Result> = (run: Grant) => Result | Promise<Result>;
 
 const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
@@ -92,7 +96,7 @@ interface Progress {
 }
 
 export async function runOnce<Result>(
-  deps: RecipeDeps & RunnerDeps,
+  deps: RecipeDeps & SupervisorDeps,
   { key, mutex, admission, onceResults }: OnceCall,
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
@@ -162,24 +166,26 @@ export async function runOnce<Result>(
 
 /** Runs the function under `grant` and stores its result, unless the key has one. */
 async function runAndStore<Result>(
-  deps: RecipeDeps & RunnerDeps,
+  deps: RecipeDeps & SupervisorDeps,
   grant: Grant,
   { key, work, ttl, progressTimeout, run, read, acquire, record }: RunSteps<Result>,
   progress: Progress,
 ): Promise<void> {
-  const { ownCallbacks } = deps.tasks;
+  const { unfinished } = deps.tasks;
   progress.stored = grant.entry(key)?.value;
   if (progress.stored !== undefined) return;
   const release = retryableReleaseOp(grant, deps.timeoutMs);
   grant.releaseOp = (): never => {
     throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
   };
-  const onReturned = detectEarlyReturn(deps.logger, 'a function of client.once', grant.stopSignal);
+  const owned: Owned = {
+    ...ownedGrant(deps, grant),
+    name: work,
+    task: enclosingTasks().at(-1),
+    hasCommitted: (value) => value !== undefined,
+  };
   // The limit does not apply to the write of the result, which may have to outlast an outage.
-  const limit = { progressTimeout, task: enclosingTasks().at(-1), blocksCaller: true };
-  const ended = await runHeld(deps, { kind: 'once', name: work, lease: grant.heldOn, owner: grant }, () =>
-    runWithProgressTimeout(deps, grant, limit, () => run(grant)),
-  );
+  const ended = await supervise(owned, POLICIES.once, { progressTimeout }, () => run(grant));
   if (ended.fate !== 'done') throw ended.error;
   const result = await record.encode(ended.result);
   const guarded = deps.txn().require(grant).if(cmp(key).absent());
@@ -188,8 +194,7 @@ async function runAndStore<Result>(
   // This is retried for as long as the lock is held.
   const storing = commitWithRetries(deps, { retryIf: isTransient }, store);
   if (isOwner) {
-    onReturned();
-    const end = ownCallbacks.begin(work, grant.heldOn);
+    const end = unfinished.begin(work, grant.heldOn);
     progress.recording = storeThroughOutage(deps, { key, grant, storing, result, ttl, acquire }).then(end, end);
   }
   try {
@@ -230,14 +235,14 @@ async function acquireAfterEarlier(
   own: AcquireOptions,
 ): Promise<Grant> {
   const { key, mutex, work, left } = call;
-  const { ownCallbacks } = deps.tasks;
+  const { unfinished } = deps.tasks;
   const grant = await mutex.acquireToRun(own, call.hooks);
-  if (!ownCallbacks.hasEarlier(work) || grant.entry(key) !== null) return grant;
+  if (!unfinished.hasEarlier(work) || grant.entry(key) !== null) return grant;
   // The earlier call may need the lock to store its result.
   grant.leave(deps.timeoutMs).catch(() => undefined);
   // After a stop, the next request rejects with the usual error.
   await deps.tasks.untilClosing(own.signal, (until) =>
-    waitAtMost(deps.clock, left().timeout ?? Infinity, ownCallbacks.waitForEarlier(deps, work, until)),
+    waitAtMost(deps.clock, left().timeout ?? Infinity, unfinished.waitForEarlier(deps, work, until)),
   );
   if ((left().timeout ?? Infinity) <= 0)
     throw new QuorateError('DEADLINE_EXCEEDED', {

@@ -4,15 +4,13 @@ import { traceWork } from '../../api/tracing.js';
 import { cmp, get, type Op, type Ownership, put, type Txn } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { pause, waitAtMost } from '../../calls/waiting.js';
+import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
-import { checkInteger, invalid } from '../../core/numbers.js';
+import { checkBoolean, checkInteger, invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
-import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
-import { outlastStalledCallbacks, runWithProgressTimeout } from '../locks/progress-timeout.js';
-import { OVERRUN_MS } from '../locks/stop-timeout.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { reportLateError } from '../runtime/late-errors.js';
 import type { Mutex } from '../locks/mutex.js';
@@ -20,7 +18,6 @@ import {
   checkName,
   lost,
   runWorker,
-  STOP_TIMEOUT_MS,
   WORKER_OPTIONS,
   type Worker,
   type WorkerOptions,
@@ -28,14 +25,17 @@ import {
 } from '../runtime/worker.js';
 import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
 import { CursorCheck } from './cursor-check.js';
-import { detectEarlyReturn } from '../runtime/early-return.js';
 import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { commitWithRetries, isTransient } from '../runtime/retry.js';
 import type { Traced } from '../runtime/callback-trace.js';
-import { runHeld, runWork, type Work, type WorkEnd } from '../runtime/runner.js';
-import { enclosingTasks } from '../runtime/running-tasks.js';
-import { afterAbort } from '../runtime/stopping.js';
+import { POLICIES } from '../../core/callback-fate.js';
+import { reportCaught } from '../../lib/callback-observer.js';
+import { ownedGrant } from '../locks/grant-ownership.js';
+import { RestartBackoff } from '../runtime/restart-backoff.js';
+import type { Limits, Owned, Startable } from '../supervision/owned.js';
+import { type StartedEnd, supervise, superviseWhenFree } from '../supervision/supervise.js';
+import { BatchSignals } from './batch-signals.js';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {
@@ -48,9 +48,13 @@ export interface FeedConsumeOptions extends WorkerOptions {
   /**
    * The most entries or events in a batch. A single revision with more events is delivered whole, as its own batch.
    * Default: no limit. The consumer lowers the size if a function fails because its `batch.commit` is too large.
-   * With this option, a function that fails because its `batch.commit` adds to a full queue is retried.
    */
   readonly batchSize?: number;
+  /**
+   * If the function or sink throws, logs the error, leaves the feed to the other consumers, and joins them again after a
+   * backoff of 1 to 30 s. Default: false, so `consume` rejects.
+   */
+  readonly restart?: boolean | undefined;
 }
 
 /** The lock of a feed's active consumer. Its `signal` aborts if the lock is lost. */
@@ -69,16 +73,17 @@ export interface FeedClaim {
 export type FeedBatch = WatchBatch & {
   /** The consumer's lock, with its fencing `token`. */
   readonly grant: FeedLock;
-  /** Aborts when the lock is lost, after which another consumer may get the batch. */
+  /** Aborts when the lock is lost, after which another consumer may get the batch, and when the function has failed. */
   readonly signal: AbortSignal;
   /**
-   * Aborts when the consumer is stopped or the lock is lost. A function that returns has processed the batch, so call
-   * `batch.stopSignal.throwIfAborted()` to leave it to the next consumer.
+   * Aborts with `signal`, and when the consumer is stopped. To leave the batch to the next consumer, call
+   * `batch.stopSignal.throwIfAborted()`.
    */
   readonly stopSignal: AbortSignal;
   /**
    * Stores the cursor after this batch now, in one transaction with `ops`, instead of when the function returns. Rejects
-   * with FENCED or GRANT_LOST if another consumer may be active, and then nothing is written.
+   * with FENCED or GRANT_LOST if another consumer may be active, and then nothing is written. If a function fails
+   * because `ops` add to a full queue, the consumer waits for room and delivers the batch again.
    *
    * In a sink, the call only validates `ops`, which take effect after `store` has resolved. If the consumer fails between
    * the sink's commit and `ops`, the feed continues with a snapshot.
@@ -109,7 +114,7 @@ interface ConsumerSpec extends FeedSpec {
   /** Describes the feed in messages, and identifies it among the client's callbacks. */
   readonly label: string;
   readonly batchSize: number;
-  readonly progressTimeout: number | undefined;
+  readonly limits: Limits;
 }
 
 type Ops = readonly Op<unknown>[];
@@ -152,7 +157,8 @@ export class Feed {
    * Waits until this consumer is the active one, and passes it one batch at a time. A function gets each batch at least
    * once, and a sink exactly once. Resolves when `signal` or `close` has stopped the consumer.
    *
-   * @throws The error of the function or sink, INVALID_ARGUMENT if the cursor has another prefix, or UNSUPPORTED on etcd.
+   * @throws Without `restart`, the error of the function or sink. Also INVALID_ARGUMENT if the cursor has another prefix,
+   * or UNSUPPORTED on etcd.
    * @example
    * ```ts
    * await client.feed('search', { prefix: 'products/' }).consume(async (batch) => {
@@ -166,27 +172,57 @@ export class Feed {
   ): Promise<void> {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
-    checkOptions('feed.consume', options, { ...WORKER_OPTIONS, batchSize: true });
+    checkOptions('feed.consume', options, { ...WORKER_OPTIONS, batchSize: true, restart: true });
+    checkBoolean('restart', options.restart);
     if (options.batchSize !== undefined) checkInteger('batchSize', options.batchSize, 1);
     const label = `the feed ${JSON.stringify(this.#feed.name)}`;
-    const { batchSize = Infinity, progressTimeout } = options;
-    const feed = { ...this.#feed, label, batchSize, progressTimeout };
+    const { batchSize = Infinity, progressTimeout, stopTimeout, signal } = options;
+    const feed = { ...this.#feed, label, batchSize, limits: { progressTimeout, stopTimeout } };
+    const { clock, logger, tasks } = this.#deps;
+    const backoff = new RestartBackoff();
+    for (;;) {
+      try {
+        return await this.#runConsumer(feed, destination, options, backoff);
+      } catch (error) {
+        if (!(error instanceof FunctionFailure)) throw error;
+        if (options.restart !== true) throw withUnknownOutcome(error.cause);
+        const ms = backoff.nextMs();
+        const source = `the consumer of ${label}`;
+        reportCaught(logger, source, error.cause);
+        logger.error(
+          `${source} failed, and restarts after a backoff of ${ms} ms: ${messageOf(error.cause)}`,
+          error.cause,
+        );
+        await withLinkedSignal([signal, tasks.stopSignal], (stop) => pause(clock, ms, stop).catch(() => undefined));
+        if (signal?.aborted === true || tasks.stopSignal.aborted) return;
+      }
+    }
+  }
+
+  async #runConsumer(
+    feed: ConsumerSpec,
+    destination: Destination,
+    options: FeedConsumeOptions,
+    backoff: RestartBackoff,
+  ): Promise<void> {
+    const { clock, tasks } = this.#deps;
+    const { label } = feed;
     const spec = { ...options, name: `the consumer of ${label}` };
     const restarts = { count: 0 };
     await runWorker(this.#deps, spec, async (worker) => {
-      await outlastStalledCallbacks(this.#deps, label, () => ({ signal: worker.signal }));
+      await tasks.unfinished.outlastStalled(this.#deps, label, () => ({ signal: worker.signal }));
       await feed.cursorCheck.resetIfLost(worker);
       // The revocation of the lease releases the lock.
       const grant = await worker.outlastAlarms(() =>
         this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#deps.instance }),
       );
       onAbort(grant.signal, () => worker.end(grant.signal.reason));
+      const activeSince = clock.now();
       const consuming = worker.spawn(new FeedConsumer(worker, grant, feed, destination, restarts).run());
       // Only a stop limits the wait. After a lost lock, the next batch must not start while the function still runs.
-      await waitAtMost(this.#deps.clock, Infinity, consuming, worker.stopSignal);
-      await worker.drain(options.stopTimeout ?? STOP_TIMEOUT_MS, [consuming]);
-    }).catch((error: unknown) => {
-      throw error instanceof FunctionFailure ? withUnknownOutcome(error.cause) : error;
+      await waitAtMost(clock, Infinity, consuming, worker.stopSignal);
+      backoff.ranFor(clock.now() - activeSince);
+      await worker.drain(options.stopTimeout ?? POLICIES.batch.stopTimeout, [consuming]);
     });
   }
 }
@@ -203,9 +239,7 @@ class FeedConsumer {
   readonly #destination: Destination;
   readonly #restarts: Restarts;
   readonly #key: string;
-  /** Follows the worker's signal. Only the application reads it, which shows an early return. */
-  readonly #stopping = new AbortController();
-  readonly #onReturned: () => void;
+  #signals: BatchSignals;
   /** The modRevision of the cursor's key, or 0 if it does not exist. */
   #storedAt = 0;
   /** The last revision that is completely processed, or 0 during a snapshot. */
@@ -226,8 +260,7 @@ class FeedConsumer {
     this.#restarts = restarts;
     this.#batchSize = feed.batchSize;
     this.#key = cursorKey(feed.name);
-    onAbort(worker.signal, () => this.#stopping.abort(worker.signal.reason));
-    this.#onReturned = detectEarlyReturn(worker.deps.logger, `a batch of ${feed.label}`, this.#stopping.signal);
+    this.#signals = new BatchSignals(grant.signal, worker.signal);
   }
 
   async run(): Promise<void> {
@@ -248,14 +281,29 @@ class FeedConsumer {
     }
   }
 
-  get #work(): Work {
+  /** Describes the consumer's lock to `supervise`. After a stall or a loss, the consumer waits for its callback. */
+  #owned(): Owned {
+    const worker = this.#worker;
+    const grant = this.#grant;
+    const { label } = this.#feed;
     return {
-      kind: 'batch',
-      name: this.#feed.label,
-      lease: this.#worker.lease,
-      owner: { stopSignal: this.#worker.signal },
+      ...ownedGrant(worker.deps, grant),
+      handle: this.#signals,
+      progressHandle: grant,
+      waitSignal: worker.signal,
+      name: label,
+      describe: () => label,
       excuses: this.#interruptions,
-      causeOf: () => (this.#grant.state === 'lost' ? 'loss' : undefined),
+      causeOf: () => (grant.state === 'lost' ? 'loss' : undefined),
+      needsRestart: () => !worker.stopSignal.aborted,
+      observe: (listener) => {
+        const forgets = [grant.observe(listener), onAbort(worker.signal, () => listener('stop'))];
+        return () => forgets.forEach((forget) => forget());
+      },
+      abortSignals: () => {
+        this.#signals.abortAfterFailure();
+        this.#signals = new BatchSignals(grant.signal, worker.signal);
+      },
     };
   }
 
@@ -294,7 +342,7 @@ class FeedConsumer {
     const { sinkName } = this.#feed;
     const sink = this.#destination;
     if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
-    const cursor = await this.#run(() => this.#callWatched(() => sink.load({ name: sinkName, grant: this.#grant })));
+    const cursor = await this.#run(() => this.#call(() => sink.load({ name: sinkName, grant: this.#grant })));
     if (stored.pending !== undefined && cursor >= stored.pending) {
       this.#worker.warn(`a snapshot follows, because the sink stored revision ${cursor} without its batch.commit`);
       return 0;
@@ -385,20 +433,19 @@ class FeedConsumer {
       accepted = { ops, done: isSink ? this.#prepare(batch, ops) : this.#commit(batch, ops) };
       await accepted.done.catch((error: unknown) => {
         accepted = undefined;
-        const waitsForRoom = this.#feed.batchSize < Infinity && isQuorateError(error, 'QUEUE_FULL');
-        this.#refusal = waitsForRoom ? error : explainOversize(error, batch);
+        this.#refusal = isQuorateError(error, 'QUEUE_FULL') ? error : explainOversize(error, batch);
         throw this.#refusal ?? error;
       });
     };
-    const owner = { grant, commit, signal: grant.signal, stopSignal: this.#stopping.signal };
+    const owner = { grant, commit, signal: this.#signals.signal, stopSignal: this.#signals.stopSignal };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
     const hasCallback = isSink || given !== undefined;
     const traced = hasCallback ? (): Traced => ({ target: 'batch', name, handle: grant }) : undefined;
-    await this.#run(() => {
-      if (isSink) return this.#callWatched(() => destination.store({ name: sinkName, grant }, cursor, given));
-      return given && this.#callWatched(async () => destination(given));
-    }, traced);
-    if (accepted === undefined && grant.state !== 'lost') this.#onReturned();
+    const call = (): Promise<unknown> | undefined => {
+      if (isSink) return this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
+      return given && this.#call(async () => destination(given));
+    };
+    await this.#run(call, { traced, hasCommitted: () => accepted !== undefined });
     if (cursor > 0) {
       this.#restarts.count = 0;
       this.#interruptions = 0;
@@ -408,59 +455,38 @@ class FeedConsumer {
     else if (isSink) {
       const { ops, done } = accepted;
       const record = (): Promise<void> => this.#call(() => done.then(() => this.#record(batch, ops)));
-      this.#resultOf(await runHeld(this.#worker.deps, this.#work, record));
+      const owned = { ...this.#owned(), hasCommitted: () => true };
+      this.#resultOf(await supervise(owned, POLICIES.batch, { stopTimeout: this.#feed.limits.stopTimeout }, record));
     }
     this.#cursor = cursor;
     if (batch.kind === 'events') traceWork('feed.events', name, batch.events.length);
     if (batch.kind === 'synced') traceWork('feed.snapshots', name, 1);
   }
 
-  async #run<Result>(callback: () => Result, traced?: () => Traced): Promise<Awaited<Result>> {
-    const { deps, signal } = this.#worker;
+  async #run<Result>(
+    callback: () => Promise<Result> | Result,
+    batch?: Pick<Owned, 'traced' | 'hasCommitted'>,
+  ): Promise<Result> {
+    const { signal } = this.#worker;
     const mayStart = (): boolean => {
       if (signal.aborted) return false;
       assertNotLost(this.#grant);
       return true;
     };
-    const end = await runWork(deps, { ...this.#work, traced }, mayStart, callback);
+    const owned: Startable = { ...this.#owned(), ...batch, mayStart };
+    const end = await superviseWhenFree(owned, POLICIES.batch, this.#feed.limits, callback);
     if (end.fate === 'unstarted') throw signal.reason;
     return this.#resultOf(end);
   }
 
-  /** Calls the function or sink. After a stall or a loss, the consumer starts again only when that call has ended. */
-  #callWatched<Result>(callback: () => Promise<Result>): Promise<Result> {
-    const { deps, stopSignal } = this.#worker;
-    const { abandoned } = deps.tasks;
-    const { label, progressTimeout } = this.#feed;
-    const grant = this.#grant;
-    const needsRestart = (): boolean => !stopSignal.aborted;
-    const onStall = (): void => abandoned.add(deps, grant, { work: label, blocks: label, needsRestart });
-    const onOverrun = (): void => abandoned.add(deps, grant, { work: label, needsRestart });
-    return this.#call(async () => {
-      const limit = { progressTimeout, task: enclosingTasks().at(-1), onStall };
-      const forgetLoss = afterAbort(deps.clock, grant.signal, OVERRUN_MS, onOverrun);
-      try {
-        return await runWithProgressTimeout(deps, grant, limit, callback);
-      } finally {
-        forgetLoss();
-        abandoned.remove(grant);
-      }
-    });
-  }
-
   #call<Result>(callback: () => Promise<Result>): Promise<Result> {
-    // The runner is outside this task, so it cannot check the return.
-    const checked = async (): Promise<Result> => {
-      const result = await callback();
-      this.#worker.deps.tasks.checkReturn();
-      return result;
-    };
-    return this.#worker.call(checked, { isRecorded: true });
+    return this.#worker.call(callback, { isRecorded: true });
   }
 
   /** An error of the function or the sink ends `consume`, except for those that restart the consumer. */
-  #resultOf<Result>(end: WorkEnd<Result>): Result {
+  #resultOf<Result>(end: StartedEnd<Result>): Result {
     if (end.fate === 'done') return end.result;
+    if (end.fate === 'stalled' || end.fate === 'overrun') throw end.error;
     const { fate, error, causes } = end;
     if (fate === 'excused') {
       this.#interruptions += 1;

@@ -7,10 +7,12 @@ import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import { whenHeld } from '../../api/when-held.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
+import type { OwnershipEvent } from '../../core/callback-fate.js';
 import { nextSerial, originOf, withOrigin } from '../../core/error-origin.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { defineHolder } from '../../core/holder.js';
+import { stillHeld } from '../../core/lock-loss.js';
 import { CALL_OPTIONS, checkOptions, usableOptions } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
@@ -108,7 +110,9 @@ export class Grant implements AsyncDisposable {
   readonly #ended = new LazyAbortController();
   readonly #stopping = new LazyAbortController();
   #onOver: (() => void)[] | undefined;
-  #onLoss: (() => void) | undefined;
+  /** The supervisors of the callbacks that run under this lock. */
+  #observers: readonly ((event: OwnershipEvent) => void)[] = [];
+  #isStopRequested = false;
   /** Returns whether the lease proves that the lock was held when its release or transaction began. */
   #isProved: (() => boolean) | undefined;
   /** After a guard of one of its transactions has failed, the lock is not cached, and its lease proves nothing. */
@@ -283,12 +287,11 @@ export class Grant implements AsyncDisposable {
     else callback();
   }
 
-  /**
-   * @internal Sets a callback that runs when the signals abort. Unlike a listener, it creates no signal.
-   * It replaces the SDK's own callback, so applications listen to `signal`.
-   */
-  whenLost(callback: (() => void) | undefined): void {
-    this.#onLoss = callback;
+  /** @internal Implements `Owned.observe`. Unlike a listener, it creates no signal. Applications listen to the signals. */
+  observe(listener: (event: OwnershipEvent) => void): () => void {
+    this.#observers = [...this.#observers, listener];
+    if (this.#isStopRequested) listener('stop');
+    return () => (this.#observers = this.#observers.filter((other) => other !== listener));
   }
 
   /** @internal Records whether a call waits in the queue of the mutex object, which the cluster does not know. */
@@ -299,7 +302,15 @@ export class Grant implements AsyncDisposable {
 
   /** @internal Aborts `stopSignal`. */
   requestStop(reason: unknown): void {
+    this.#isStopRequested = true;
     this.#stopping.abort(() => reason);
+    for (const observer of this.#observers) observer('stop');
+  }
+
+  /** @internal Aborts both signals, so that nothing of a failed run keeps working. The lock stays held. */
+  abortAfterFailure(): void {
+    this.#ended.abort(() => stillHeld('the callback has failed'));
+    this.#stopping.abort(() => this.signal.reason);
   }
 
   /**
@@ -612,15 +623,15 @@ export class Grant implements AsyncDisposable {
 
   #abortSignals(loss: QuorateError, isLogged: boolean): void {
     // To close the client or revoke the lease is a normal way to give up a lock that has no callback.
-    const isIntended = this.#onLoss === undefined && this.#lease.wasEndedByClient;
+    const isIntended = this.#observers.length === 0 && this.#lease.wasEndedByClient;
     const level = isIntended ? 'info' : 'warn';
     if (isLogged)
       this.#args.deps.logger[this.#isExpiring ? 'debug' : level](`lost the lock ${this.label}: ${loss.detail}`);
     // With this outcome, `run` passes the reason on unchanged if its callback throws it.
     const reason = withUnknownOutcome(loss);
     this.#ended.abort(() => reason);
-    this.requestStop(reason);
-    this.#onLoss?.();
+    this.#stopping.abort(() => reason);
+    for (const observer of this.#observers) observer('loss');
   }
 }
 

@@ -5,7 +5,7 @@ import { originOf, withOrigin } from '../../core/error-origin.js';
 import { checkBoolean } from '../../core/numbers.js';
 import { checkOptions, type KnownOptions, type NamesOf } from '../../core/option-names.js';
 import type { OptionName } from '../../core/option-types.js';
-import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
+import { isQuorateError } from '../../core/quorate-error.js';
 import { ACQUIRE_OPTIONS, type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { BackgroundReleases } from './background-releases.js';
 import type { Grant } from './grant.js';
@@ -16,8 +16,10 @@ import { asNotApplied, withUnknownOutcome } from '../runtime/outcome.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { isLoss } from '../runtime/under-lease.js';
-import { runWithProgressTimeout } from './progress-timeout.js';
-import { enforceStopTimeout, reportOverrun } from './stop-timeout.js';
+import { POLICIES } from '../../core/callback-fate.js';
+import type { Owned } from '../supervision/owned.js';
+import { supervise } from '../supervision/supervise.js';
+import { ownedGrant } from './grant-ownership.js';
 
 /** A callback that runs while its process holds a lock or semaphore permits. */
 export type LockCallback<Result> = (grant: Grant) => Promise<Result> | Result;
@@ -64,7 +66,7 @@ interface RunCall<Result> extends Pick<Task, 'isRecorded'> {
   readonly options: RunOptions;
   /** Whether the request evicts the holders, so that it has an effect before the callback starts. */
   readonly isSteal?: boolean;
-  /** Ends the call before its callback has ended: at once after an eviction, and otherwise when the callback overruns. */
+  /** Set by `locks.request`, which does not wait for a callback that has lost its lock. It rejects the call at once. */
   readonly abandon?: (loss: Error) => void;
 }
 
@@ -185,37 +187,53 @@ function toAcquireOptions({ body, options }: RunCall<unknown>): AcquireOptions {
 function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant): Promise<Result> {
   const { tasks, clock, timeoutMs } = deps;
   const task = new LockTask(grant, call.keys, clock, call.isRecorded);
-  const forgetStop = enforceStopTimeout(deps, task, grant, call.options);
   const { abandon, options } = call;
-  const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, task });
-  // The watchdog starts outside the task's async context, which the abort listeners of a stall would otherwise inherit.
-  const watch = (start: () => Promise<Result>): Promise<Result> => {
-    if (options.progressTimeout === undefined) return start();
-    const limit = { progressTimeout: options.progressTimeout ?? Infinity, task, blocksCaller: abandon === undefined };
-    return Promise.resolve(runWithProgressTimeout(deps, grant, limit, start));
-  };
+  const { signal, stopTimeout, progressTimeout } = options;
+  const policy = abandon === undefined ? POLICIES.lock : POLICIES.webLock;
+  const limits = { signal, stopTimeout, progressTimeout, overrunTimeout: abandon && stopTimeout };
+  const owned = ownedLock(deps, call, task);
   const callBody = (): Promise<Result> | Result => call.body(grant);
+  // The supervisor starts outside the task's async context, which the abort listeners of a stall would otherwise inherit.
   return tasks.run(task, callBody, async (start) => {
-    const work = watch(start);
-    let loss: QuorateError | undefined;
-    try {
-      const result = await work.finally(() => {
-        forgetStop();
-        forgetLoss();
-        if (options.waitForRelease === false) grant.releaseThrough(deps.backgroundReleases);
-      });
-      loss = await grant.finish(timeoutMs);
-      if (loss === undefined) return result;
-    } catch (error) {
-      // After a loss, the call may have rejected without waiting for the callback.
-      if (abandon !== undefined && grant.state === 'lost')
-        reportLateError(deps.logger, `a former holder of ${grant.label}`, error);
-      grant.noteFailure(error);
-      loss = await grant.leave(timeoutMs).catch(() => undefined);
-      throw withOrigin(withUnknownOutcome(error), originOf(loss));
+    const end = await supervise(owned, policy, limits, start);
+    if (end.fate === 'overrun') throw end.error;
+    if (options.waitForRelease === false) grant.releaseThrough(deps.backgroundReleases);
+    if (end.fate === 'done' || end.fate === 'stalled') {
+      const loss = await grant.finish(timeoutMs).catch((error: unknown) => fail(deps, owned, grant, error));
+      if (loss === undefined && end.fate === 'done') return end.result;
+      throw loss;
     }
-    throw loss;
+    return fail(deps, owned, grant, end.error);
   });
+}
+
+/** Releases the lock after an error, and throws the error for the caller. */
+async function fail({ timeoutMs }: RunDeps, { onLateError }: Owned, grant: Grant, error: unknown): Promise<never> {
+  // After a loss, the call may have rejected without waiting for the callback.
+  if (grant.state === 'lost') onLateError?.(error);
+  grant.noteFailure(error);
+  const loss = await grant.leave(timeoutMs).catch(() => undefined);
+  throw withOrigin(withUnknownOutcome(error), originOf(loss));
+}
+
+function ownedLock(deps: RunDeps, { abandon, options }: RunCall<unknown>, task: LockTask): Owned {
+  const { tasks, logger } = deps;
+  const { grant } = task;
+  const observe: Owned['observe'] = (listener) =>
+    grant.observe((event) => {
+      if (event === 'stop') return listener(event);
+      // After its own transaction has failed, the callback may continue without the lock.
+      // So may a callback that has awaited `close`, which is no longer a running task.
+      const mustEnd = grant.state === 'lost' && (abandon === undefined || tasks.has(task));
+      if (mustEnd) listener(event);
+      // The Web Locks API rejects at once, because a lock is usually stolen from a callback that hangs. After `close`, the
+      // process may exit before the unreferenced timer of an overrun fires.
+      const mayExitFirst = mustEnd && tasks.stopSignal.aborted && options.stopTimeout !== Infinity;
+      if (grant.wasRemoved || mayExitFirst) abandon?.(grant.signal.reason as Error);
+    });
+  const onLateError =
+    abandon && ((error: unknown) => reportLateError(logger, `a former holder of ${grant.label}`, error));
+  return Object.assign(ownedGrant(deps, grant), { task, observe, onLateError });
 }
 
 /** Returns the grants of the `run` calls in the current async context that have acquired one of `keys`. */

@@ -1,9 +1,9 @@
 import { nextSerial } from '../../core/error-origin.js';
 import type { Timer } from '../../lib/clock.js';
 import { carriedCauses } from '../runtime/error-causes.js';
-import type { RunnerDeps } from '../runtime/runner.js';
 import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Grant } from './grant.js';
+import type { SupervisorDeps } from '../supervision/owned.js';
 
 const reports = new WeakMap<object, TermReport>();
 
@@ -14,14 +14,14 @@ export function reportFailedTerm(term: object, error: unknown): void {
 
 /** Reports to the cluster how the callback of one term has ended. Only the first call counts. */
 export class TermReport {
-  readonly #deps: RunnerDeps;
+  readonly #deps: SupervisorDeps;
   readonly #grant: Grant;
   readonly #startedAt: number;
   readonly #serial = nextSerial();
   #isDecided = false;
   #hanging: Timer | undefined;
 
-  constructor(deps: RunnerDeps, grant: Grant, term: object) {
+  constructor(deps: SupervisorDeps, grant: Grant, term: object) {
     reports.set(term, this);
     this.#deps = deps;
     this.#grant = grant;

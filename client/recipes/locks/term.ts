@@ -23,8 +23,9 @@ export class Term implements AsyncDisposable {
   /** Marks an argument of `txn.require`. It exists only in the type. */
   declare readonly '~ownership': true;
   readonly #grant: Grant;
-  /** Only the term of a callback has a `signal` that can abort before the loss. */
+  /** Only the term of a callback has signals of its own, which abort while the grant is held. */
   readonly #ending: AbortController | undefined;
+  readonly #stopping: AbortController | undefined;
   #isStopped = false;
 
   /** @internal */
@@ -32,8 +33,9 @@ export class Term implements AsyncDisposable {
     this.#grant = grant;
     if (!hasCallback) return;
     this.#ending = new AbortController();
-    grant.whenLost(() => this.#ending?.abort(grant.signal.reason));
-    onAbort(this.signal, () => this.requestStop(this.signal.reason));
+    this.#stopping = new AbortController();
+    onAbort(grant.signal, () => this.#ending?.abort(grant.signal.reason));
+    for (const signal of [this.signal, grant.stopSignal]) onAbort(signal, () => this.#stopping?.abort(signal.reason));
   }
 
   /** The fencing token, which is higher than that of every earlier term. */
@@ -41,9 +43,8 @@ export class Term implements AsyncDisposable {
     return this.#grant.token;
   }
   /**
-   * Aborts with GRANT_LOST when the leadership is lost, or before `lead` resigns after an error to campaign again. In `lead`,
-   * it also aborts when the client starts closing, although the client keeps the leadership until the callback returns or
-   * the timeout of `close` passes.
+   * Aborts with GRANT_LOST when the leadership is lost. In `lead`, it also aborts when the callback has ended, and when the
+   * client starts closing. The leader then still has its term, so `isLockLost` is false for the reason.
    */
   get signal(): AbortSignal {
     return this.#ending?.signal ?? this.#grant.signal;
@@ -60,7 +61,7 @@ export class Term implements AsyncDisposable {
    * `lead` aborts. In that case the term lasts until the callback has returned, unless `forceResign` is set.
    */
   get stopSignal(): AbortSignal {
-    return this.#grant.stopSignal;
+    return this.#stopping?.signal ?? this.#grant.stopSignal;
   }
   /** See {@link Grant.state}. */
   get state(): GrantState {
@@ -114,14 +115,11 @@ export class Term implements AsyncDisposable {
     defineHolder(this.prototype, (term) => #grant in term && holderOf(term.#grant));
     printAsJson(Term);
   }
-  /** @internal Aborts `stopSignal`. Applications abort the `signal` option of `lead`. */
-  requestStop(reason: unknown): void {
-    this.#grant.requestStop(reason);
-  }
   /** @internal Aborts `signal` because the client is closing. Applications call `resign`, or return from the callback. */
   stop(): void {
     this.#isStopped = true;
     this.#ending?.abort(stillHeld('the client is closing'));
+    this.#grant.requestStop(this.signal.reason);
   }
   /**
    * @internal Traces and reports an error that the callback catches itself. It is a method because the callback
@@ -131,18 +129,16 @@ export class Term implements AsyncDisposable {
     traceFailure(this, error);
     if (staysCandidate && this.state !== 'lost') reportFailedTerm(this, error);
   }
-  /**
-   * @internal Aborts the signals after an error of the callback, if its process stays a candidate. Work that the
-   * callback has left running must stop before another process can lead.
-   */
-  abortAfterError(): void {
+  /** @internal Stops the work that the ended callback has left running, before another process can lead. */
+  abortSignals(): void {
     // The reason of `stopSignal` is an AbortError, which background work takes for a normal stop.
-    this.requestStop(undefined);
+    this.#stopping?.abort();
+    this.#ending?.abort(stillHeld('the callback has ended, and the leader resigns'));
+  }
+  /** @internal Aborts `lostSignal` after the resignation, so that a last write that uses it can still finish. */
+  abortAfterError(): void {
     const detail = 'the callback has failed, and the leader resigns';
-    const reason = new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
-    this.#ending?.abort(reason);
-    // A last write that uses `lostSignal` can still finish before the resignation.
-    this.#grant.abortAfterRelease(reason);
+    this.#grant.abortAfterRelease(new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' }));
   }
   /** @internal */
   get isStopped(): boolean {

@@ -7,6 +7,7 @@ import { del, get, type Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
+import { backoffDelayMs } from '../../core/backoff.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
@@ -28,8 +29,8 @@ const GROUP_DIVISOR = 4;
 const DRAIN_MS_MAX = 30_000;
 /** Bounds how long a group has the consumer to itself, because a hung job also loses a consumer with every deploy. */
 const SEPARATION_MS_PER_LOSS = 30_000;
-/** The longest time for which a slot stays closed after it has deferred a job. */
-const SLOT_PAUSE_MS_MAX = 1_000;
+/** How long a slot stays closed after it has deferred a job. */
+const SLOT_PAUSE = { baseMs: 2, maxMs: 1_000 } as const;
 /** The slots that one transaction withdraws. Its response can hold a job for each. */
 const WITHDRAWN_SLOTS_MAX = 8;
 
@@ -181,8 +182,7 @@ export class QueueConsumer<Value> {
   /** A consumer that only defers jobs slows down, which leaves the backlog to the consumers that can run it. */
   async #reopen(slot: number): Promise<void> {
     const { deps, signal } = this.#worker;
-    if (this.#deferralsInARow > 0)
-      await pause(deps.clock, Math.min(2 ** this.#deferralsInARow, SLOT_PAUSE_MS_MAX), signal);
+    if (this.#deferralsInARow > 0) await pause(deps.clock, backoffDelayMs(SLOT_PAUSE, this.#deferralsInARow), signal);
     await this.#open([slot]);
   }
 

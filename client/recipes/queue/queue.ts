@@ -17,16 +17,10 @@ import type { AddResult } from '../../wire/txn-wire.js';
 import type { Job } from './queue-attempt.js';
 import { QueueConsumer } from './queue-consumer.js';
 import { BACK, FRONT, QueueStore } from './queue-store.js';
-import {
-  checkName,
-  runWorker,
-  STOP_TIMEOUT_MS,
-  WORKER_OPTIONS,
-  type WorkerOptions,
-  type WorkDeps,
-} from '../runtime/worker.js';
+import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../runtime/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withRetries } from '../runtime/retry.js';
+import { POLICIES } from '../../core/callback-fate.js';
 
 /** Options of `client.queue`. */
 export interface QueueOptions<Input, Output> {
@@ -180,7 +174,7 @@ export class Queue<Input, Output = Input> {
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
     checkOptions('queue.process', options, PROCESS_OPTIONS);
-    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = STOP_TIMEOUT_MS } = options;
+    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
@@ -189,7 +183,7 @@ export class Queue<Input, Output = Input> {
     checkInteger('schemaTimeout', schemaTimeout, 0);
     const store = this.#store;
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
-    const limits = { jobTimeout, progressTimeout };
+    const limits = { jobTimeout, progressTimeout, stopTimeout: options.stopTimeout };
     const settings = { concurrency, attempts, backoff, stopTimeout, limits, schemaTimeout, decode, run };
     const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
     let firstLease: string | undefined;

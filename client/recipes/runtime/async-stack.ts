@@ -10,19 +10,18 @@ const FRAMES_MAX = 500;
  * a promise that has several handlers and at code without native `await`, and other runtimes may have none.
  */
 export function awaitingCallSites(): readonly NodeJS.CallSite[] {
-  return callSites((site) => site.isAsync());
-}
-
-/** Whether a timer or an event of `process`, such as `unhandledRejection`, has called the current code synchronously. */
-export function isInTimerOrProcessEvent(): boolean {
-  const isDispatch = (site: NodeJS.CallSite): boolean =>
-    site.getTypeName() === 'Timeout' || (site.getTypeName() === 'process' && site.getFunctionName() === 'emit');
-  return callSites((site) => !site.isAsync() && isDispatch(site)).length > 0;
-}
-
-/** Whether the async callback of a timer, or an async listener of `process`, awaits the current function. */
-export function isAwaitedByHandler(): boolean {
-  return callSites((site) => site.isAsync() && ['Timeout', 'process'].includes(site.getTypeName() ?? '')).length > 0;
+  const settings = { stackTraceLimit: FRAMES_MAX, prepareStackTrace: (_: Error, sites: unknown): unknown => sites };
+  const saved = Object.keys(settings).map((name) => [name, Reflect.get(Error, name) as unknown] as const);
+  try {
+    for (const [name, value] of Object.entries(settings)) Reflect.set(Error, name, value);
+    const sites: unknown = new Error('awaiting call sites').stack;
+    return Array.isArray(sites) ? (sites as NodeJS.CallSite[]).filter((site) => site.isAsync()) : [];
+  } catch {
+    // A library that intercepts `prepareStackTrace` may pass incomplete call sites.
+    return [];
+  } finally {
+    for (const [name, value] of saved) Reflect.set(Error, name, value);
+  }
 }
 
 /**
@@ -39,19 +38,4 @@ export function tracePerHandler(result: Promise<void>, wait: () => Promise<void>
     override then: Promise<void>['then'] = (onResolved, onRejected) => wait().then(onResolved, onRejected);
   }
   return new TracedPromise((resolve) => resolve(result));
-}
-
-function callSites(isSelected: (site: NodeJS.CallSite) => boolean): readonly NodeJS.CallSite[] {
-  const settings = { stackTraceLimit: FRAMES_MAX, prepareStackTrace: (_: Error, sites: unknown): unknown => sites };
-  const saved = Object.keys(settings).map((name) => [name, Reflect.get(Error, name) as unknown] as const);
-  try {
-    for (const [name, value] of Object.entries(settings)) Reflect.set(Error, name, value);
-    const sites: unknown = new Error('awaiting call sites').stack;
-    return Array.isArray(sites) ? (sites as NodeJS.CallSite[]).filter(isSelected) : [];
-  } catch {
-    // A library that intercepts `prepareStackTrace` may pass incomplete call sites.
-    return [];
-  } finally {
-    for (const [name, value] of saved) Reflect.set(Error, name, value);
-  }
 }

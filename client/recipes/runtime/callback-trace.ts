@@ -36,7 +36,7 @@ export interface WorkerEvent {
   readonly wrappers: ContextWrapper[];
 }
 
-/** Describes a callback. `handle` is the object by which the watchdog knows the callback. */
+/** Describes a callback. `handle` is the object by which `traceFailure` finds the callback. */
 export type Traced = CallbackTrace & { readonly handle: object };
 
 const callbacks = channel('quorate:callback');
@@ -61,12 +61,7 @@ export function traceCallback(describe: (() => Traced) | undefined): CallbackTra
   return tracer;
 }
 
-/** Ends the trace of a stalled callback at once, because the callback may never end. */
-export function traceStall(handle: object, option: 'jobTimeout' | 'progressTimeout'): void {
-  tracers.get(handle)?.stalled(option);
-}
-
-/** Ends the trace of a callback with an error that does not reach the runner. */
+/** Ends the trace of a callback with an error that does not reach the supervisor. */
 export function traceFailure(handle: object, error: unknown): void {
   tracers.get(handle)?.failed(error);
 }

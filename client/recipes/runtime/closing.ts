@@ -4,11 +4,10 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Caller } from '../../calls/caller.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import { usableOptions } from '../../core/option-names.js';
-import { isAwaitedByHandler, isInTimerOrProcessEvent, tracePerHandler } from './async-stack.js';
+import { tracePerHandler } from './async-stack.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import { type CloseCall, RETURN_MS } from './close-calls.js';
-import { hasExpired, hasSignalHandler, isRecordable, type RunningTasks, type Task } from './running-tasks.js';
+import { hasExpired, isRecordable, type RunningTasks, type Task } from './running-tasks.js';
 import { stopReason } from './stopping.js';
 
 /** A callback may start to await a promise at any time, and no event reports that. */
@@ -16,6 +15,15 @@ const CHECK_MS = { closing: 20, closed: 1_000 } as const;
 
 /** Awaited by a loop of the application that `close` has ended. `isLeft` reports that the application has ended it too. */
 export type EndLoop = (isLeft: () => boolean) => Promise<void>;
+
+/** A call of `close` in the async context of running callbacks. */
+interface CloseCall {
+  readonly callers: readonly Task[];
+  /** The callers that an async stack trace has shown to await the call. */
+  awaiting: readonly Task[];
+  /** Resolves when `awaiting` is final. */
+  readonly decided: Deferred<void>;
+}
 
 interface ClosingDeps {
   readonly tasks: RunningTasks;
@@ -27,14 +35,11 @@ interface ClosingDeps {
 export class Closing {
   readonly #deps: ClosingDeps;
   readonly #closed = createDeferred<void>();
-  readonly #overtime = createDeferred<void>();
-  readonly #calledOutside = createDeferred<void>();
   /** Resolves before `#closed`, and wakes the pending loops. */
   readonly #disconnected = createDeferred<void>();
   #pendingLoops = 0;
   #hasAbandoned = false;
-  /** In `overtime`, the timeout has passed, and callbacks that may have awaited `close` can still return. */
-  #state: 'open' | 'closing' | 'overtime' | 'closed' = 'open';
+  #state: 'open' | 'closing' | 'closed' = 'open';
 
   constructor(deps: ClosingDeps) {
     this.#deps = deps;
@@ -56,32 +61,15 @@ export class Closing {
         .finally(() => this.#finish())
         .then(resolve, reject);
     }
-    if (this.#deps.tasks.callers().length > 0) return this.#callInCallback(isFirst);
-    this.#calledOutside.resolve();
-    return promise;
+    return this.#deps.tasks.callers().length > 0 ? this.#callInCallback(isFirst) : promise;
   }
 
-  /** Stops all tasks, and waits for them. Returns the milliseconds that it has added to `timeoutMs`, up to `RETURN_MS`. */
-  async drain(timeoutMs: number): Promise<number> {
+  /** Stops all tasks, and waits for them. */
+  async drain(timeoutMs: number): Promise<void> {
     const { tasks, clock, logger } = this.#deps;
     await waitAtMost(clock, timeoutMs, tasks.stopAll());
-    if (tasks.callbackCount === 0) return 0;
-    this.#hasAbandoned = true;
-    const unblocked = timeoutMs === 0 ? [] : tasks.closeCalls.unblock();
-    logger.warn(timeoutWarning(timeoutMs, tasks.callbackCount));
-    if (unblocked.length === 0) return 0;
-    // The process may exit as soon as a call resolves, and Node.js prints a warning in the next tick.
-    await this.#nextTick();
-    const startedAt = clock.now();
-    this.#state = 'overtime';
-    this.#overtime.resolve();
-    await waitAtMost(clock, RETURN_MS, tasks.waitForCallbacks(unblocked));
-    // These callbacks may have spent their whole timeout waiting, so they get it again, unless that delays another call.
-    const returned = tasks.waitForCallbacks(unblocked.filter((task) => !tasks.closeCalls.isUnfinished(task)));
-    if (timeoutMs > RETURN_MS)
-      await waitAtMost(clock, timeoutMs - RETURN_MS, Promise.race([returned, this.#calledOutside.promise]));
-    this.#state = 'closing';
-    return Math.min(clock.now() - startedAt, RETURN_MS);
+    this.#hasAbandoned = tasks.callbackCount > 0;
+    if (this.#hasAbandoned) logger.warn(timeoutWarning(timeoutMs, tasks.callbackCount));
   }
 
   /**
@@ -121,18 +109,10 @@ export class Closing {
   #callInCallback(isFirst: boolean): Promise<void> {
     const { tasks } = this.#deps;
     const callers = tasks.callers();
-    // A handler exits or tears the application down next, so a timeout must not leave the client open for it.
-    const resolvesEarly = !callers.some(hasSignalHandler) && staysOpenFor(callers, isFirst);
-    const isInHandler = isInTimerOrProcessEvent();
-    const isOverdue = resolvesEarly && !isInHandler && this.#state === 'overtime';
-    const call: CloseCall<Task> = { callers, resolvesEarly, isOverdue, isHandled: false, awaiting: [] };
-    const decided = createDeferred<void>();
-    const result = this.#waitInCallback(call, isFirst, decided);
+    const call: CloseCall = { callers, awaiting: [], decided: createDeferred() };
+    const result = this.#waitInCallback(call, isFirst);
     const wait = AsyncResource.bind(async () => {
-      tasks.closeCalls.markHandled(call);
-      if (isInHandler && call.awaiting.length === 0) call.resolvesEarly = false;
-      await this.#untilAwaited(call, decided);
-      if (call.awaiting.length > 0) call.resolvesEarly = resolvesEarly;
+      await this.#untilAwaited(call);
       await result;
     });
     return tracePerHandler(result, () => {
@@ -143,44 +123,30 @@ export class Closing {
     });
   }
 
-  async #waitInCallback(call: CloseCall<Task>, isFirst: boolean, decided: Deferred<void>): Promise<void> {
-    const { tasks, caller, clock } = this.#deps;
-    const forget = tasks.closeCalls.add(call);
-    try {
-      await this.#untilAwaited(call, decided);
-      const awaiting = call.isOverdue ? tasks.callers() : call.awaiting;
-      if (staysOpenFor(awaiting, isFirst)) {
-        // The process may exit next.
-        const flushed = tasks.waitForOthers(tasks.callers()).then(() => caller.writes.settled());
-        await Promise.race([this.#closed.promise, this.#overtime.promise, flushed]);
-        const isAwaitProven = call.awaiting.length > 0;
-        if (call.isHandled && !isAwaitProven) tasks.closeCalls.requireReturn(clock, awaiting.filter(isRecorded));
-        // The application's teardown may follow, and make the other callbacks return unfinished.
-        if (call.isHandled) tasks.abandonBystanders();
-        if (tasks.callers().length > 0) return;
-      } else {
-        forget();
-        for (const task of awaiting) tasks.remove(task);
-      }
-      await this.#closed.promise;
-    } finally {
-      forget();
-    }
+  async #waitInCallback(call: CloseCall, isFirst: boolean): Promise<void> {
+    const { tasks, caller } = this.#deps;
+    await this.#untilAwaited(call);
+    if (staysOpenFor(call.awaiting, isFirst)) {
+      // The process may exit next.
+      const flushed = tasks.waitForOthers(tasks.callers()).then(() => caller.writes.settled());
+      await Promise.race([this.#closed.promise, flushed]);
+      if (tasks.callers().length > 0) return;
+    } else for (const task of call.awaiting) tasks.remove(task);
+    await this.#closed.promise;
   }
 
-  /** Sets `call.awaiting` from the trace. Resolves when that is set, `call` is overdue, or its callers or the client end. */
-  async #untilAwaited(call: CloseCall<Task>, decided: Deferred<void>): Promise<void> {
+  /** Sets `call.awaiting` from the trace. Resolves when that is set, or when the callers or the client have ended. */
+  async #untilAwaited(call: CloseCall): Promise<void> {
     const { tasks } = this.#deps;
     const isCaller = (task: Task): boolean => tasks.has(task) && call.callers.includes(task);
     await this.#nextTick();
     while (this.#state !== 'closed' && call.callers.some(isCaller)) {
       if (call.awaiting.length === 0) call.awaiting = tasks.awaiting().filter(isCaller);
-      if (call.awaiting.length > 0 || call.isOverdue) break;
-      if (isAwaitedByHandler()) call.resolvesEarly = false;
-      await Promise.race([this.#nextCheck(), decided.promise]);
+      if (call.awaiting.length > 0) break;
+      await Promise.race([this.#nextCheck(), call.decided.promise]);
     }
     // Wakes this method for the other handlers of the call.
-    decided.resolve();
+    call.decided.resolve();
   }
 
   #nextCheck(): Promise<unknown> {

@@ -4,7 +4,12 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock } from '../../lib/clock.js';
-import type { RunnerDeps } from './runner.js';
+import { peekAborted } from '../../lib/seen-aborts.js';
+import type { RegistryDeps, UnfinishedCallbacks } from '../supervision/unfinished-callbacks.js';
+
+interface NestedDeps extends RegistryDeps {
+  readonly tasks: { readonly unfinished: UnfinishedCallbacks };
+}
 
 /** A held lock, semaphore permit or term. */
 export interface NestedLock {
@@ -23,7 +28,7 @@ interface Frame {
 const frames = new AsyncLocalStorage<Frame>();
 
 export class NestedLocks {
-  readonly #deps: RunnerDeps;
+  readonly #deps: NestedDeps;
   readonly #describe: () => string;
   /** After the stall, each lock has a function that withdraws its reason for a restart. */
   readonly #held = new Map<NestedLock, (() => void) | undefined>();
@@ -31,7 +36,7 @@ export class NestedLocks {
   #hasStalled = false;
 
   /** `describe` names the callback's work, such as `the feed "mail"`. */
-  constructor(deps: RunnerDeps, describe: () => string) {
+  constructor(deps: NestedDeps, describe: () => string) {
     this.#deps = deps;
     this.#describe = describe;
   }
@@ -77,8 +82,8 @@ export class NestedLocks {
   #report(lock: NestedLock): () => void {
     const reason = `the stalled callback of ${this.#describe()} still holds the lock ${lock.label}`;
     // A callback that has ended may have left the lock to healthy code, unless that code ignores a stop.
-    const isStuck = (): boolean => this.#isRunning || lock.stopSignal.aborted;
-    return this.#deps.tasks.restartReasons.add(this.#deps, () => (isStuck() ? reason : undefined));
+    const isStuck = (): boolean => this.#isRunning || peekAborted(lock.stopSignal);
+    return this.#deps.tasks.unfinished.addRestartReason(this.#deps, () => (isStuck() ? reason : undefined));
   }
 }
 

@@ -3,16 +3,13 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import { AbandonedCallbacks } from './abandoned-callbacks.js';
 import { awaitingCallSites } from './async-stack.js';
 import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { CloseCalls } from './close-calls.js';
-import { OwnCallbacks } from './own-callbacks.js';
 import { PauseMonitor } from './pause-monitor.js';
-import { RestartReasons } from './restart-reasons.js';
-import { SignalHandlers } from './signal-handlers.js';
 import { stopReason } from './stopping.js';
+import { StopTimeouts } from '../supervision/stop-timeouts.js';
+import { UnfinishedCallbacks } from '../supervision/unfinished-callbacks.js';
 
 /** A callback of the application, or a worker or schedule that starts such callbacks. */
 export interface Task {
@@ -42,7 +39,7 @@ const frames = {
 const context = new CallContext<Task>();
 /** The running tasks of all clients that have `external`. */
 const externalTasks = new Set<Task>();
-const signalHandlers = new SignalHandlers(() => [...enclosingTasks(), ...currentExternalTasks()]);
+const expiredTasks = new WeakSet<Task>();
 /** The client of each task that has `isRecorded`. */
 const recorders = new WeakMap<Task, RunningTasks>();
 
@@ -51,26 +48,24 @@ export function enclosingTasks(): readonly Task[] {
   return context.active;
 }
 
-export function hasSignalHandler(task: Task): boolean {
-  return signalHandlers.has(task);
-}
-
 /** Whether the client of `task` could still record its work as done. */
 export function isRecordable(task: Task): boolean {
   return recorders.get(task)?.isClosed === false;
 }
 
-/** Whether a timeout has ended the recorded `task` while its callback was running. */
+/** Records that a timeout has taken the work of `task` while its callback was running. */
+export function markExpired(task: Task | undefined): void {
+  if (task !== undefined) expiredTasks.add(task);
+}
+
 export function hasExpired(task: Task): boolean {
-  return recorders.get(task)?.closeCalls.hasExpired(task) === true;
+  return expiredTasks.has(task);
 }
 
 export class RunningTasks {
-  readonly closeCalls = new CloseCalls<Task>();
-  readonly ownCallbacks = new OwnCallbacks();
+  readonly unfinished = new UnfinishedCallbacks();
+  readonly stopTimeouts = new StopTimeouts();
   readonly pauses = new PauseMonitor();
-  readonly restartReasons = new RestartReasons();
-  readonly abandoned = new AbandonedCallbacks(this.restartReasons);
   readonly #running = new Set<Task>();
   /** The tasks that only start callbacks. */
   readonly #workers = new WeakSet<Task>();
@@ -79,7 +74,6 @@ export class RunningTasks {
   readonly #stopping = new AbortController();
   readonly #linked = new WeakMap<AbortSignal, AbortSignal>();
   #changed: Deferred<void> | undefined;
-  #stopObserving: (() => void) | undefined;
   #isClosed = false;
 
   get isClosed(): boolean {
@@ -213,17 +207,6 @@ export class RunningTasks {
     return this.#until(() => this.#running.size === this.#closers.size);
   }
 
-  /** Resolves when the callbacks among `tasks` have ended. */
-  waitForCallbacks(tasks: readonly Task[]): Promise<void> {
-    const callbacks = tasks.filter((task) => !this.#workers.has(task));
-    return this.#until(() => !this.#isAnyRunning(callbacks));
-  }
-
-  /** Whether a callback that `parent` has started is still running. */
-  hasCallbackOf(parent: Task): boolean {
-    return [...this.#running].some((task) => task.parent === parent);
-  }
-
   /** Stops tracking a task. Idempotent. */
   remove(task: Task): void {
     this.#running.delete(task);
@@ -235,25 +218,8 @@ export class RunningTasks {
   /** Records that the client has closed. Call it once. */
   close(): void {
     this.#isClosed = true;
-    this.#stopObserving?.();
-    this.abandoned.close();
-    this.restartReasons.close();
+    this.unfinished.close();
     this.pauses.close();
-  }
-
-  /** Marks the work of each running task with `isRecorded` as unfinished, unless that task waits for `close`. */
-  abandonBystanders(): void {
-    for (const task of this.#running)
-      if (task.isRecorded === true && !this.closeCalls.hasHandler(task)) this.closeCalls.markUnfinished(task);
-  }
-
-  /** Throws the reason of `stopSignal` if the given or current task has returned too late after a call of `close`. */
-  checkReturn(given?: Task): void {
-    if (!this.stopSignal.aborted) return;
-    const task = given ?? enclosingTasks().at(-1);
-    if (task === undefined) return;
-    if (this.closeCalls.isUnfinished(task)) throw this.stopSignal.reason;
-    this.closeCalls.onReturn(task);
   }
 
   #isAnyRunning(tasks: readonly Task[]): boolean {
@@ -266,7 +232,6 @@ export class RunningTasks {
 
   #add(task: Task): void {
     this.#running.add(task);
-    if (!this.#isClosed) this.#stopObserving ??= signalHandlers.observe();
     if (task.isRecorded === true) recorders.set(task, this);
     if (task.external !== undefined) externalTasks.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);

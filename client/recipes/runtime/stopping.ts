@@ -1,4 +1,4 @@
-/** The parts of a graceful stop that all recipes share: `stopSignal` aborts, and `stopTimeout` later the ownership ends. */
+/** The signals, reasons and option checks of a graceful stop. */
 import { checkMs } from '../../core/numbers.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -7,10 +7,6 @@ import { onAbort } from '../../lib/on-abort.js';
 /** Returns the reason for a `stopSignal`. Its outcome is `unknown`, because it interrupts a running callback. */
 export function stopReason(detail: string): QuorateError {
   return new QuorateError('CLOSED', { detail, outcome: 'unknown' });
-}
-
-export function stopTimeoutWarning(ms: number): string {
-  return `client.close abandons a callback after its stopTimeout of ${ms} ms. Raise stopTimeout to let it finish`;
 }
 
 /** Accepts undefined, 0, a positive duration and Infinity. */

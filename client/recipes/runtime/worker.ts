@@ -17,14 +17,13 @@ import type { OutageOptions } from '../../core/outage-options.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { Admission } from './admission.js';
 import { runDetached } from './callback-trace.js';
-import { RETURN_MS } from './close-calls.js';
 import type { EndLoop } from './closing.js';
 import { type RangeCopy, RangeMirror, type RecipeDeps } from './range-mirror.js';
 import { innerTimeoutMs, isTransient, withRetries } from './retry.js';
 import { isRolledBack } from './rollback-check.js';
 import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
-import { checkStopTimeout, stopReason, stopTimeoutWarning } from './stopping.js';
+import { checkStopTimeout, stopReason } from './stopping.js';
 import { isLoss } from './under-lease.js';
 import type { History } from '../../calls/history.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
@@ -80,11 +79,10 @@ interface WorkerSpec extends WorkerOptions {
 /** One call of `runWorker`, which can span several leases. */
 interface WorkerTask extends Task {
   readonly stopSignal: AbortSignal;
+  readonly stopTimeout: number | undefined;
   hasStartedCallback: boolean;
 }
 
-/** The default `stopTimeout` of queue and feed consumers. */
-export const STOP_TIMEOUT_MS = 30_000;
 /** The wait before a write that an alarm has blocked is sent again. */
 export const ALARM_PAUSE_MS = 5_000;
 /** The most operations in one transaction. It is well below the default of `--max-txn-ops`. */
@@ -119,24 +117,20 @@ export class Worker {
     return this.#task.stopSignal;
   }
 
+  /** The option `stopTimeout`, if the application has set it. */
+  get stopTimeout(): number | undefined {
+    return this.#task.stopTimeout;
+  }
+
   /** Calls a callback of the application. `client.close` calls `task.stop` at once, before the worker reacts. */
   call<Result>(callback: () => Promise<Result> | Result, task: Task): Promise<Result> {
     this.#task.hasStartedCallback = true;
     return this.deps.tasks.run({ ...task, parent: this.#task, keepsClientOpen: true }, callback);
   }
 
-  /** Waits for the callbacks of an ended period, but no longer than `stopTimeout` or the lease. */
-  async drain(stopTimeout: number, running: Iterable<Promise<unknown>>): Promise<void> {
-    const { clock, tasks } = this.deps;
-    const { signal } = this.lease;
-    let hasEnded = false;
-    const ended = Promise.allSettled(running).then(() => (hasEnded = true));
-    const isAbandoning = (): boolean => tasks.stopSignal.aborted && !signal.aborted && tasks.hasCallbackOf(this.#task);
-    await waitAtMost(clock, stopTimeout, ended, signal);
-    if (isAbandoning() && tasks.closeCalls.unblock(this.#task).length > 0)
-      await waitAtMost(clock, RETURN_MS, ended, signal);
-    // A callback that has stalled earlier may still run, but a longer `stopTimeout` would not wait for it.
-    if (isAbandoning() && !hasEnded) this.warn(stopTimeoutWarning(stopTimeout));
+  /** Waits for the callbacks of an ended period and for the writes of their results, but no longer than `ms` or the lease. */
+  async drain(ms: number, running: Iterable<Promise<unknown>>): Promise<void> {
+    await waitAtMost(this.deps.clock, ms, Promise.allSettled(running), this.lease.signal);
   }
 
   end(reason: unknown): void {
@@ -233,7 +227,12 @@ export async function runWorker(
   deps.tasks.assertOpen();
   const stopping = new AbortController();
   const stop = (): void => stopping.abort(stopReason(`${spec.name} is stopping`));
-  const task: WorkerTask = { stop, stopSignal: stopping.signal, hasStartedCallback: false };
+  const task: WorkerTask = {
+    stop,
+    stopSignal: stopping.signal,
+    stopTimeout: spec.stopTimeout,
+    hasStartedCallback: false,
+  };
   const forget = onAbort(signal, stop);
   try {
     const periods = runDetached(() => runPeriods(deps, spec, ttl, task, work));

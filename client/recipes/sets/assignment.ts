@@ -1,5 +1,6 @@
 import type { Lease } from '../../api/lease.js';
 import type { CallOptions } from '../../calls/caller.js';
+import type { OwnershipEvent } from '../../core/callback-fate.js';
 import { defineHolder } from '../../core/holder.js';
 import { stillHeld } from '../../core/lock-loss.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -24,6 +25,8 @@ export class Assignment {
   readonly #ended = new LazyAbortController();
   readonly #forgetHolding: (() => void) | undefined;
   #end: string | undefined;
+  #observer: ((event: OwnershipEvent) => void) | undefined;
+  #isStopRequested = false;
 
   static {
     defineHolder(
@@ -87,15 +90,30 @@ export class Assignment {
     return this.#end !== undefined;
   }
 
+  /** @internal Implements `Owned.observe` for one callback at a time. Applications listen to the signals. */
+  observe(listener: (event: OwnershipEvent) => void): () => void {
+    this.#observer = listener;
+    if (this.#isStopRequested) listener('stop');
+    return () => (this.#observer = undefined);
+  }
+
+  /** @internal Ends an assignment whose callback nothing waits for any longer. */
+  remove(reason: string): void {
+    this.end(reason);
+    this.#observer?.('removal');
+  }
+
   /** @internal Aborts `stopSignal`. */
   requestStop(reason: unknown): void {
     this.#stopping.abort(() => reason);
+    this.#reportStop();
   }
 
   /** @internal Like `stop`, with a reason for which `isLockLost` is false. */
   windDown(reason: string): void {
     this.#ending.abort(() => stillHeld(reason));
     this.stop(reason);
+    this.#reportStop();
   }
 
   /**
@@ -111,11 +129,17 @@ export class Assignment {
   end(reason: string): void {
     this.#disown(reason);
     this.stop(reason);
+    this.#observer?.('loss');
   }
 
   /** @internal Stops checking the key after outages, because this process has removed it. */
   forgetKey(): void {
     this.#forgetHolding?.();
+  }
+
+  #reportStop(): void {
+    this.#isStopRequested = true;
+    this.#observer?.('stop');
   }
 
   #disown(reason: string): void {

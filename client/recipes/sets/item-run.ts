@@ -9,18 +9,18 @@ import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import type { Timer } from '../../lib/clock.js';
 import { logLateError } from '../runtime/late-errors.js';
 import { JITTERED_MS_MAX, jitteredDelayMs } from '../runtime/restart-backoff.js';
-import { runWork, type Thrown, type Work, type WorkEnd } from '../runtime/runner.js';
-import { enclosingTasks } from '../runtime/running-tasks.js';
-import { runWatched, stopWatching, type Watched } from '../runtime/watchdog.js';
 import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Worker } from '../runtime/worker.js';
 import { Assignment } from './assignment.js';
 import type { Blame } from './blame.js';
 import type { HungCallbacks } from './hung-callbacks.js';
-import type { ItemNames, ItemSource, SetSpec } from './item-source.js';
+import { HANDOVER_MS, type ItemNames, type ItemSource, type SetSpec } from './item-source.js';
 import { faultMsOf, recoveryMsOf } from './recovery.js';
 import type { StoredFailure } from './set-board.js';
 import { ownerKey } from './set-keys.js';
+import { POLICIES } from '../../core/callback-fate.js';
+import type { Startable } from '../supervision/owned.js';
+import { type End, stopWatching, superviseWhenFree, type Thrown } from '../supervision/supervise.js';
 
 export interface RunHost {
   readonly worker: Worker;
@@ -59,7 +59,7 @@ export class ItemRun {
     this.#host = host;
     this.#names = host.spec.namesOf(id);
     this.assignment = this.#assign(token);
-    this.running = new Promise((resolve, reject) => void this.#run(inherited, resolve).then(resolve, reject));
+    this.running = this.#run(inherited);
   }
 
   /** Ends the ownership in this process. The worker then releases the item. */
@@ -92,28 +92,22 @@ export class ItemRun {
     return new Assignment(ownerKey(spec.prefix, this.id), token, worker, onGone);
   }
 
-  async #run(inherited: StoredFailure | undefined, abandon: () => void): Promise<void> {
+  async #run(inherited: StoredFailure | undefined): Promise<void> {
     const { worker, source } = this.#host;
     const { clock, logger } = worker.deps;
     if (inherited !== undefined && inherited.backoffMs > 0)
       await this.#wait(inherited.seenAt + Math.min(inherited.backoffMs, JITTERED_MS_MAX) - clock.now());
     while (this.#mayStart) {
-      const { assignment } = this;
-      const prepared = source.prepare(this.id, assignment);
+      const prepared = source.prepare(this.id, this.assignment);
       const body = typeof prepared === 'function' ? prepared : await prepared.catch((error) => this.#reject(error));
       if (body === undefined) return;
       if (this.failure?.kind === 'invalid') this.recover();
-      const end = await this.#runOnce(body, abandon);
-      if (end.fate === 'unstarted') return;
+      const end = await this.#runOnce(body);
+      if (end.fate === 'unstarted' || end.fate === 'stalled' || end.fate === 'overrun') return;
       if (end.fate === 'done') return this.#returned();
       if (end.fate === 'interrupted') return logLateError(logger, `the ended ${this.#name}`, end.error);
       const delayMs = this.#threw(end);
       worker.warn(`${this.#names.text} failed and starts again: ${messageOf(end.error)}`, end.error);
-      if (this.#mayStart) {
-        // The loops, connections and listeners of the failed run must not pile up beside the next runs.
-        this.assignment = this.#assign(assignment.token);
-        assignment.end('the callback has failed');
-      }
       await this.#wait(delayMs);
     }
   }
@@ -127,60 +121,68 @@ export class ItemRun {
     this.#fail('invalid', error, 0);
   }
 
-  #runOnce(body: () => unknown, abandon: () => void): Promise<WorkEnd<void> | { readonly fate: 'unstarted' }> {
-    const { worker, spec } = this.#host;
-    const { deps, lease } = worker;
-    const { assignment } = this;
-    const work: Work = {
-      kind: spec.noun,
-      excuses: this.#excuses,
-      name: this.#name,
-      lease,
-      owner: assignment,
-      causeOf: () => (assignment.signal.aborted ? 'afterStop' : undefined),
-      traced: () => ({ target: 'partition', ...this.#names.traced, handle: assignment }),
-    };
-    const stop = (): void => assignment.windDown('the worker is stopping');
-    const start = (): Promise<void> => {
-      this.#startedAt = deps.clock.now();
-      assignment.assertHeld();
-      return worker.call(() => this.#call(body, abandon), { stop });
-    };
-    return runWork(deps, work, () => this.#mayStart, start);
-  }
-
-  async #call(body: () => unknown, abandon: () => void): Promise<void> {
+  #runOnce(body: () => unknown): Promise<End<void>> {
     const { worker, spec, hung } = this.#host;
     const { deps, lease } = worker;
     const { assignment } = this;
-    const describe = (): CallbackRun => ({ owner: spec.label, item: this.#names.text });
-    const watched: Watched = {
-      subject: 'the callback',
-      handle: assignment,
-      describe: () => this.#name,
+    let removeHung: (() => void) | undefined;
+    const owned: Startable = {
+      deps,
       lease,
-      task: enclosingTasks().at(-1),
-      isWatched: () => !assignment.isEnded,
+      handle: assignment,
+      name: this.#name,
+      describe: () => this.#name,
       identify: () => this.#stallReport(),
+      traced: () => ({ target: 'partition', ...this.#names.traced, handle: assignment }),
+      observe: (listener) => assignment.observe(listener),
+      mayStart: () => this.#mayStart,
+      canStall: () => !assignment.isEnded,
+      excuses: this.#excuses,
+      causeOf: () => (assignment.signal.aborted ? 'afterStop' : undefined),
+      forfeit: (detail) => this.end(detail),
       onStall: ({ detail }) => {
         worker.warn(`${this.#names.text} is released: ${detail}`);
-        hung.add(assignment, this.id, this.#name);
+        removeHung = hung.add(this.id, this.#name);
         this.#fail('stall', detail, deps.clock.now() - this.#startedAt);
         this.end(detail);
-        abandon();
       },
+      abortSignals: () => this.#reassign(),
+      onLateError: (error) => logLateError(deps.logger, `the ended ${this.#name}`, error),
     };
-    const { failure } = this;
+    // Only a `stopTimeout` that the application has set extends `client.close`.
+    const stopTimeout = spec.stopTimeout === HANDOVER_MS ? worker.stopTimeout : spec.stopTimeout;
+    const limits = { stopTimeout, progressTimeout: spec.progressTimeout };
+    const stop = (): void => assignment.windDown('the worker is stopping');
+    return superviseWhenFree(owned, POLICIES[spec.noun], limits, () => {
+      this.#startedAt = deps.clock.now();
+      assignment.assertHeld();
+      return worker.call(() => this.#call(body).finally(() => removeHung?.()), { stop });
+    });
+  }
+
+  async #call(body: () => unknown): Promise<void> {
+    const { worker, spec } = this.#host;
+    const { clock, logger } = worker.deps;
+    const { assignment, failure } = this;
+    const describe = (): CallbackRun => ({ owner: spec.label, item: this.#names.text });
     this.#isRetry = failure !== undefined;
     if (failure !== undefined)
-      this.#recovery = deps.clock.setTimer(() => this.recover(), recoveryMsOf(failure), { unref: true });
+      this.#recovery = clock.setTimer(() => this.recover(), recoveryMsOf(failure), { unref: true });
     try {
-      await runWatched(deps, spec, watched, () => runObserved(deps.logger, describe, body));
-      if (!assignment.signal.aborted) stopWatching(deps.logger, assignment, `the function of ${this.#name}`);
+      await runObserved(logger, describe, body);
+      if (!assignment.signal.aborted) stopWatching(logger, assignment, `the function of ${this.#name}`);
     } finally {
       this.#recovery?.cancel();
-      hung.remove(assignment);
     }
+  }
+
+  /** The loops, connections and listeners of a failed run must not pile up beside the next runs. */
+  #reassign(): void {
+    if (!this.#mayStart) return;
+    const failed = this.assignment;
+    this.assignment = this.#assign(failed.token);
+    failed.windDown('the callback has failed');
+    failed.end('the callback has failed');
   }
 
   #returned(): void {

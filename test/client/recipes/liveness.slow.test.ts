@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { clusterCron } from '../../../client/cron-index.js';
 import { type Client, connect, isLive, put, reportProgress } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
-import { RestartReasons } from '../../../client/recipes/runtime/restart-reasons.js';
+import { UnfinishedCallbacks } from '../../../client/recipes/supervision/unfinished-callbacks.js';
 import { startServer, TestClock } from '../../../server/index.js';
 import { runnableBlocks } from '../doc-blocks.js';
 import { aborted, never, OUTAGE_MS, startCluster, waitFor } from '../fixture.js';
@@ -341,9 +341,12 @@ describe('isLive', () => {
 
   it('is true while calls fail although the state is connected, as in an outage of etcd', async () => {
     const clock = new TestClock();
-    const reasons = new RestartReasons();
+    const reasons = new UnfinishedCallbacks();
     let failure: string | undefined = 'connection refused';
-    reasons.add({ clock, logger: silentLogger, state: () => 'connected', lastFailure: () => failure }, () => 'hangs');
+    reasons.addRestartReason(
+      { clock, logger: silentLogger, state: () => 'connected', lastFailure: () => failure },
+      () => 'hangs',
+    );
     await clock.advance(60_000);
     expect(reasons.isLive).toBe(true);
     failure = undefined;

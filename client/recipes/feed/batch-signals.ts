@@ -1,0 +1,25 @@
+import { stillHeld } from '../../core/lock-loss.js';
+import { onAbort } from '../../lib/on-abort.js';
+
+/** The signals of a consumer's batches, until one of them fails. The retry gets new signals. */
+export class BatchSignals {
+  readonly #ending = new AbortController();
+  readonly #stopping = new AbortController();
+  readonly signal: AbortSignal = this.#ending.signal;
+  readonly stopSignal: AbortSignal = this.#stopping.signal;
+  readonly #forgets: readonly (() => void)[];
+
+  constructor(lost: AbortSignal, stopped: AbortSignal) {
+    this.#forgets = [
+      onAbort(lost, () => this.#ending.abort(lost.reason)),
+      onAbort(stopped, () => this.#stopping.abort(stopped.reason)),
+    ];
+  }
+
+  abortAfterFailure(): void {
+    for (const forget of this.#forgets) forget();
+    const reason = stillHeld('the function or sink has failed');
+    this.#ending.abort(reason);
+    this.#stopping.abort(reason);
+  }
+}
