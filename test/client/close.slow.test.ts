@@ -151,7 +151,8 @@ const grant: Rows<Grant> = {
   beginTxn: nothing,
   endTxn: nothing,
   whenOver: nothing,
-  whenLost: nothing,
+  observe: null,
+  abortAfterFailure: null,
   requestStop: nothing,
   forfeit: nothing,
   setLocalWaiter: nothing,
@@ -226,7 +227,7 @@ const election: Rows<Election> & Rows<Term> = {
   stop: nothing,
   releaseOp: nothing,
   onFenced: nothing,
-  requestStop: nothing,
+  abortSignals: null,
   proclaim: (client) => inTerm(client, (term) => term.proclaim('x')),
   resign: (client) => inTerm(client, (term) => term.resign()),
 };

@@ -18,6 +18,7 @@ const NOT_RECIPES = [
   'state',
   'isExactlyOnce',
   'clock',
+  'defaultCloseTimeout',
   'txn',
   'watch',
   'keyspace',

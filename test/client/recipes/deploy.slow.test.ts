@@ -209,17 +209,14 @@ describe('a job that outlasts its own call of client.close', () => {
     expect([await IS_DONE.queue(other), down.signal.aborted]).toEqual([false, true]);
   });
 
-  it('gets the timeout again if no code waits for that call', async () => {
+  it('is given back at the timeout if no code waits for that call', async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     await cluster.advanceUntil(ROWS.queue.run(client, () => (void client.close(), sleep(8_000)), {}));
-    expect(await IS_DONE.queue(other)).toBe(true);
+    expect(await IS_DONE.queue(other)).toBe(false);
   });
 });
 
-it.each([
-  { when: 'at once', ms: 0, deliveries: 1 },
-  { when: 'later', ms: 70, deliveries: 2 },
-])('delivers a batch $deliveries times if it returns $when after an untraced close', async ({ ms, deliveries }) => {
+it.each([0, 70])('delivers a batch again if it returns %i ms after an untraced close', async (ms) => {
   const { cluster, client, other, sleep } = await startWithClients();
   let count = 0;
   const onBatch = async ({ kind }: { readonly kind: string }): Promise<void> => {
@@ -230,7 +227,7 @@ it.each([
   await cluster.advanceUntil(client.feed('x', { prefix: 'p/' }).consume(onBatch, { stopTimeout: 2_000 }));
   void other.feed('x', { prefix: 'p/' }).consume(onBatch);
   await cluster.advance(2_000);
-  expect(count).toBe(deliveries);
+  expect(count).toBe(2);
 });
 
 describe('a job that calls client.close, and then awaits a timer', () => {
@@ -315,24 +312,24 @@ describe.each([
   ['with a trace', (client: Client) => client.close(), true],
   ['beside a second handler', (client: Client) => withSecondHandler(client.close()), true],
   ['without a trace', (client: Client) => untraced(client.close()), false],
-])('work that awaits client.close %s', (_, close, mayContinue) => {
-  it.each(TIMEOUTS)('is recorded by %s with %j', async (kind, options: object) => {
+])('work that awaits client.close %s', (_, close, isProven) => {
+  it.each(TIMEOUTS)('is recorded by %s with %j only if the trace proves it', async (kind, options: object) => {
     const { cluster, client, other, sleep } = await startWithClients();
     const running = ROWS[kind].run(
       client,
-      () => close(client).then(() => (mayContinue ? sleep(1_500) : undefined)),
+      () => close(client).then(() => (isProven ? sleep(1_500) : undefined)),
       options,
     );
-    await Promise.all([running, cluster.advance(12_000)]);
-    expect([await IS_DONE[kind](other), client.stats().leases]).toEqual([true, 0]);
+    await Promise.all([isProven ? running : running.catch(noop), cluster.advance(12_000)]);
+    expect([await IS_DONE[kind](other), client.stats().leases]).toEqual([isProven, 0]);
   });
 
-  it('is recorded although another callback hangs', async () => {
+  it('is given back at the timeout if another callback hangs', async () => {
     const { cluster, client, other } = await startWithClients();
     void client.mutex('m').run(never);
     await cluster.advance(500);
     await cluster.advanceUntil(ROWS.queue.run(client, () => close(client), {}));
-    expect(await IS_DONE.queue(other)).toBe(true);
+    expect([await IS_DONE.queue(other), client.stats().leases]).toEqual([false, 0]);
   });
 
   it('delays another call by at most a second if it then hangs in an outage', async () => {
@@ -356,19 +353,31 @@ describe.each(['mutex', 'once', 'cron', 'queue', 'feed', 'partitions', 'workSet'
   'client.close in %s',
   (kind) => {
     it.each([
-      [1_000, 30_000, []],
-      [60_000, 30_000, ['timeout of 5000 ms']],
-      [60_000, 2_000, ['stopTimeout of 2000 ms']],
-    ])('with a callback of %i ms and a stopTimeout of %i warns of %j', async (ms, stopTimeout, warnings) => {
-      const { cluster, client, sleep } = await startWithClients();
-      ROWS[kind]
-        .run?.(client, ({ stopSignal }) => aborted(stopSignal).then(() => sleep(ms)), { stopTimeout })
-        .catch(noop);
-      await cluster.advance(2_000);
-      await cluster.advanceUntil(client.close());
-      const named = cluster.timeline.join('\n').match(/(?<=client\.close .* its )\w+ of \d+ ms/g) ?? [];
-      expect(named.slice(0, 1)).toEqual(warnings);
-    });
+      [1_000, undefined, undefined, []],
+      [20_000, 30_000, undefined, []],
+      [60_000, undefined, undefined, ['timeout of 5000 ms']],
+      [60_000, Infinity, undefined, ['timeout of 5000 ms']],
+      [60_000, 20_000, undefined, ['stopTimeout of 20000 ms']],
+      [60_000, 10_000, undefined, ['stopTimeout of 10000 ms']],
+      [60_000, 30_000, 5_000, ['timeout of 5000 ms']],
+      [60_000, 2_000, undefined, ['stopTimeout of 2000 ms']],
+    ])(
+      'with a callback of %i ms, the stopTimeout %s and the timeout %s warns of %j',
+      async (ms, stopTimeout, timeout, warnings) => {
+        const { cluster, client, sleep } = await startWithClients();
+        ROWS[kind]
+          .run?.(
+            client,
+            ({ stopSignal }) => aborted(stopSignal).then(() => sleep(ms)),
+            stopTimeout ? { stopTimeout } : {},
+          )
+          .catch(noop);
+        await cluster.advance(2_000);
+        await cluster.advanceUntil(client.close(timeout ? { timeout } : {}));
+        const named = cluster.timeline.join('\n').match(/(?<=client\.close .* its )\w+ of \d+ ms/g) ?? [];
+        expect(named.slice(0, 1)).toEqual(warnings);
+      },
+    );
   },
 );
 

@@ -256,22 +256,25 @@ it.each([
   { cause: 'a nested loss', options: { restart: true }, aborts: true },
   { cause: 'an own error', options: { restart: true }, aborts: true },
   { cause: 'an own error', options: {}, aborts: false },
-])('aborts the signals of a term after $cause with $options only if lead continues', async (variant) => {
-  const { cluster, client, other, sleep } = await startWithClients();
-  const steal = () => other.locks.request('inner', { steal: true }, () => undefined);
-  let signals: AbortSignal[] | undefined;
-  const leading = client.election('e').lead(async (term) => {
-    signals ??= [term.signal, term.stopSignal, term.lostSignal];
-    await sleep(1_000);
-    await (variant.cause === 'an own error' ? throwOwn() : client.locks.request('inner', steal));
-  }, variant.options);
-  leading.catch(() => undefined);
-  await waitFor(cluster, () => signals !== undefined);
-  const states = () => signals?.map((signal) => signal.aborted) ?? [];
-  const seenBySuccessor = await cluster.advanceUntil(other.election('e').lead(states));
-  expect(seenBySuccessor.slice(0, 2)).toEqual(Array(2).fill(variant.aborts));
-  expect(states()).toEqual(Array(3).fill(variant.aborts));
-});
+])(
+  'aborts the signals of a term after $cause with $options, and lostSignal only if lead continues',
+  async (variant) => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    const steal = () => other.locks.request('inner', { steal: true }, () => undefined);
+    let signals: AbortSignal[] | undefined;
+    const leading = client.election('e').lead(async (term) => {
+      signals ??= [term.signal, term.stopSignal, term.lostSignal];
+      await sleep(1_000);
+      await (variant.cause === 'an own error' ? throwOwn() : client.locks.request('inner', steal));
+    }, variant.options);
+    leading.catch(() => undefined);
+    await waitFor(cluster, () => signals !== undefined);
+    const states = () => signals?.map((signal) => signal.aborted) ?? [];
+    const seenBySuccessor = await cluster.advanceUntil(other.election('e').lead(states));
+    expect(seenBySuccessor.slice(0, 2)).toEqual([true, true]);
+    expect(states()).toEqual([true, true, variant.aborts]);
+  },
+);
 
 it('lets a failed term write a checkpoint with its lostSignal', async () => {
   const { cluster, client } = await startWithClients();
@@ -304,20 +307,6 @@ it('records a cron run that returns in its outageGrace, although the grace perio
     runs: 1,
     history: [{ state: 'succeeded' }],
   });
-});
-
-it.each([true, false])('warns of a feed function that returns after a stop only if it saw it: %s', async (sees) => {
-  const { cluster, sleep } = await startWithClients();
-  const warnings: string[] = [];
-  const logger = { debug() {}, info() {}, error() {}, warn: (message: string) => void warnings.push(message) };
-  const client = await cluster.connect('consumer', { logger });
-  void client.feed('f', { prefix: 'p/' }).consume(async ({ stopSignal }) => {
-    await sleep(2_000);
-    return sees && stopSignal.aborted;
-  });
-  await cluster.advance(1_000);
-  await cluster.advanceUntil(client.close());
-  expect(warnings).toEqual(sees ? [expect.stringContaining('has returned after it saw its stopSignal')] : []);
 });
 
 describe.each([8_000, 15_000, 24_000])('a jobTimeout of %d ms with outageGrace', (jobTimeout) => {

@@ -283,21 +283,3 @@ describe('the ttl of a schedule', () => {
     await expect(registering).rejects.toThrow(/^INVALID_ARGUMENT: .*ttl.* must be .*, not /);
   });
 });
-
-describe.each(['job', 'once', 'cron'] as const)('a stopped %s', (name) => {
-  it.each([
-    [1, 'sees the stop and returns', (signal: AbortSignal) => signal.aborted],
-    [0, 'throws', (signal: AbortSignal) => signal.throwIfAborted()],
-    [0, 'finishes its work', () => undefined],
-  ])('causes %i warnings if it %s', async (count, _, check) => {
-    const { cluster, client, handle, finish } = await begin((own, body) =>
-      recipes[name](own, async ({ signal, stopSignal }) => {
-        await body({ signal, stopSignal });
-        check(stopSignal);
-      }),
-    );
-    void aborted(handle.stopSignal).then(finish.resolve);
-    await cluster.advanceUntil(client.close());
-    expect(String(cluster.timeline).match(/saw its stopSignal/g) ?? []).toHaveLength(count);
-  });
-});

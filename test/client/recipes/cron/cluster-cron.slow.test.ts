@@ -103,7 +103,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       expect(await leases.promise).toBe(0);
     });
 
-    it.each([false, true])('counts only an immediate return after an untraced close (late: %s)', async (isLate) => {
+    it.each([false, true])('counts no return after an untraced close (late: %s)', async (isLate) => {
       const client = await newClient();
       const job = newJob(async () => {
         await new Promise<void>((resolve) => void client.close({ timeout: 3_000 }).then(() => resolve()));
@@ -112,7 +112,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       await job.on(client);
       const [start] = await job.untilStarts(1);
       const end = await job.endOf({ ...start, client: await newClient() });
-      expect(end?.state === 'succeeded').toBe(!isLate);
+      expect(end?.state).not.toBe('succeeded');
     });
 
     it('lets the job of a closing instance finish, and continues on another instance', async () => {

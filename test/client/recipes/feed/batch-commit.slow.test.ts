@@ -177,16 +177,19 @@ describe('the batch size of a feed', () => {
   });
 });
 
-it('a feed with batchSize waits for room in a full queue, and adds each job once', async () => {
-  const { cluster, client, feed, write } = await openFeed();
-  const queue = client.queue('small', { value: z.string(), maxDepth: 15 });
-  await write(60);
-  const enqueue = async (batch: FeedBatch) =>
-    batch.commit(...(await Promise.all(keysOf(batch).map((key) => queue.addOp(key)))));
-  void feed.consume(enqueue, { batchSize: 20 });
-  await cluster.advance(10_000);
-  const done: string[] = [];
-  void queue.process(({ value }) => done.push(value));
-  await cluster.advance(10_000);
-  expect([done.length, new Set(done).size]).toEqual([60, 60]);
-});
+it.each([{}, { batchSize: 20 }])(
+  'a feed with %j waits for room in a full queue, and adds each job once',
+  async (options) => {
+    const { cluster, client, feed, write } = await openFeed();
+    const queue = client.queue('small', { value: z.string(), maxDepth: 15 });
+    await write(60);
+    const enqueue = async (batch: FeedBatch) =>
+      batch.commit(...(await Promise.all(keysOf(batch).map((key) => queue.addOp(key)))));
+    void feed.consume(enqueue, options);
+    await cluster.advance(10_000);
+    const done: string[] = [];
+    void queue.process(({ value }) => done.push(value));
+    await cluster.advance(10_000);
+    expect([done.length, new Set(done).size]).toEqual([60, 60]);
+  },
+);

@@ -1,8 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, type FullTerm, put, QuorateError, whenHeld } from '../../../../client/index.js';
+import { type FullTerm, put, QuorateError, whenHeld } from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
-import { aborted, errorOf, startCluster } from '../../fixture.js';
+import { errorOf, startCluster } from '../../fixture.js';
 
 async function start() {
   const cluster = await startCluster();
@@ -128,62 +128,6 @@ describe('election.campaign', () => {
 });
 
 describe('election.lead', () => {
-  type Callbacks = Record<string, (term: FullTerm, client: Client) => unknown>;
-
-  function startTimer(): NodeJS.Timeout {
-    const timer = setInterval(() => undefined, 60_000);
-    onTestFinished(() => clearInterval(timer));
-    return timer;
-  }
-
-  async function warningsOf(callback: Callbacks[string]): Promise<string[]> {
-    const { cluster, client, election, warnings } = await start();
-    for (let run = 0; run < 2; run += 1) await election.lead((term) => callback(term, client));
-    await cluster.advance(2_000);
-    await cluster.advanceUntil(client.close());
-    return warnings;
-  }
-
-  function startTimerUntil(signal: AbortSignal): void {
-    const timer = startTimer();
-    signal.addEventListener('abort', () => clearInterval(timer));
-  }
-
-  const wrong: Callbacks = {
-    'starts a timer that a signal should stop': ({ signal }) => startTimerUntil(signal),
-    'is async and starts such a timer': async ({ stopSignal }) => startTimerUntil(stopSignal),
-    'awaits, and leaves work that checks a signal': async ({ stopSignal }, client) => {
-      await client.kv.get('k');
-      client.clock.setTimer(() => void stopSignal.aborted, 1_000);
-    },
-  };
-  it.each(Object.entries(wrong))('warns once of a callback that %s', async (_, callback) => {
-    expect(await warningsOf(callback)).toEqual([expect.stringMatching(/election\/e" has returned.*campaign\(\)/)]);
-  });
-
-  const correct: Callbacks = {
-    'returns at once': (term) => term.stopSignal.aborted,
-    'passes a signal to a call': (term, client) => client.kv.put('k', 'v', { signal: term.lostSignal }),
-    'races its work with a signal': (term, client) => Promise.race([client.kv.get('k'), aborted(term.signal)]),
-    'adds a listener and finds no work': async (term) => void aborted(term.stopSignal),
-    'starts a timer that is unrelated to the term': () => void startTimer(),
-    'adds a listener after other code has started timers': async ({ signal }, client) => {
-      queueMicrotask(() => void Array.from({ length: 5 }, startTimer));
-      await client.kv.get('k');
-      void aborted(signal);
-    },
-    'clears its timer after the shortest wait': async ({ signal }) => {
-      void aborted(signal);
-      const timer = startTimer();
-      await Promise.resolve();
-      clearInterval(timer);
-    },
-    'clears its timer in a promise handler': () => Promise.resolve(startTimer()).then(clearInterval),
-  };
-  it.each(Object.entries(correct))('does not warn of a callback that %s', async (_, callback) => {
-    expect(await warningsOf(callback)).toEqual([]);
-  });
-
   it.each(['TOO_MANY_REQUESTS', 'NO_LEADER'] as const)(
     'with outageGrace rejects with a %s of its callback while its own client is connected',
     async (code) => {

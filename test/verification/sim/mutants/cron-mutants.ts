@@ -134,8 +134,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/cron/perform.ts',
-        find: 'runWatched(deps, limits,',
-        replace: 'runWatched(deps, {},',
+        find: '{ ...local.limits, signal,',
+        replace: '{ signal,',
       },
     ],
   },

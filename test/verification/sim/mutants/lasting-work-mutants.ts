@@ -1,10 +1,10 @@
 /** Mutants of the options that keep background work running: `restart`, `jobTimeout` and `progressTimeout`. */
 import type { Mutant } from './mutant.js';
 
-const WATCHDOG = 'client/recipes/runtime/watchdog.ts';
-const ABANDONED = 'client/recipes/runtime/abandoned-callbacks.ts';
+const SUPERVISE = 'client/recipes/supervision/supervise.ts';
+const FATE = 'client/core/callback-fate.ts';
+const UNFINISHED = 'client/recipes/supervision/unfinished-callbacks.ts';
 const NESTED = 'client/recipes/runtime/nested-locks.ts';
-const RESTART = 'client/recipes/runtime/restart-reasons.ts';
 const LIVENESS_TEST = 'test/client/recipes/liveness.slow.test.ts';
 const LASTING_TEST = 'test/client/recipes/lasting-work.slow.test.ts';
 const NESTJS_TEST = 'test/client/integrations/frameworks/nestjs.slow.test.ts';
@@ -36,28 +36,34 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: 'early return recorded as done',
+    hazard: 'A job that leaves its loop on a stop is deleted unfinished.',
+    test: { file: 'test/client/recipes/supervision.slow.test.ts', title: 'returns after it has read aborted' },
+    replacements: [{ file: FATE, find: "'interrupted' : 'done'", replace: "'done' : 'done'" }],
+  },
+  {
     name: 'progress timeout ignored',
     hazard: 'A hung callback keeps its lock, term, partition or job.',
     test: { file: PROGRESS_TEST, title: 'aborts both signals of a hung callback' },
-    replacements: [{ file: WATCHDOG, find: 'if (progressTimeout < Infinity)', replace: 'if (progressTimeout < 0)' }],
+    replacements: [{ file: SUPERVISE, find: 'start(progressTimeout,', replace: 'start(undefined,' }],
   },
   {
     name: 'reported progress ignored',
     hazard: 'A healthy callback loses its ownership after one progressTimeout.',
     test: { file: PROGRESS_TEST, title: 'does not interrupt a callback that reports progress' },
-    replacements: [{ file: WATCHDOG, find: '() => deadline.restart()', replace: '() => deadline' }],
+    replacements: [{ file: SUPERVISE, find: 'this.#progressDeadline?.restart()', replace: 'undefined' }],
   },
   {
     name: 'progress timeout outlasts its callback',
     hazard: 'A leader loses its term after its `@LeaderOnly` method has returned.',
     test: { file: NESTJS_TEST, title: 'applies progressTimeout until the method returns' },
-    replacements: [{ file: WATCHDOG, find: 'watchdog.cancel();', replace: '' }],
+    replacements: [{ file: SUPERVISE, find: 'cancel();\n  const message', replace: 'const message' }],
   },
   {
     name: 'stalled process wins its work back',
     hazard: 'A new callback runs beside the stalled one, in the same process.',
     test: { file: PROGRESS_TEST, title: 'also keeps a new call of the same client out' },
-    replacements: [{ file: ABANDONED, find: 'blocks === work', replace: "blocks === ''" }],
+    replacements: [{ file: UNFINISHED, find: 'blocks === work', replace: "blocks === ''" }],
   },
   {
     name: 'nested lock of a stalled callback goes unnoticed',
@@ -69,6 +75,8 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
     name: 'outage counts toward a restart',
     hazard: 'After an outage, the liveness probes of all instances fail together.',
     test: { file: LIVENESS_TEST, title: 'during and after an outage' },
-    replacements: [{ file: RESTART, find: 'isConnected && entry.reason()', replace: 'entry.reason()' }],
+    replacements: [
+      { file: UNFINISHED, find: 'isConnected && stuck.restartReason()', replace: 'stuck.restartReason()' },
+    ],
   },
 ];

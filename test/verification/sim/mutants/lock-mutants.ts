@@ -216,8 +216,8 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       {
         file: RUN,
-        find: 'if (loss === undefined) return',
-        replace: 'if (loss === undefined || grant.wasRemoved) return',
+        find: 'if (loss === undefined &&',
+        replace: 'if ((loss === undefined || grant.wasRemoved) &&',
       },
     ],
   },
@@ -228,8 +228,8 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       {
         file: 'client/recipes/locks/election.ts',
-        find: ' || loss !== undefined',
-        replace: ' || (loss !== undefined && !grant.wasRemoved)',
+        find: '= loss === undefined &&',
+        replace: '= (loss === undefined || grant.wasRemoved) &&',
       },
     ],
   },

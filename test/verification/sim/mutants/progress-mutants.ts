@@ -52,14 +52,14 @@ export const PROGRESS_MUTANTS: readonly FocusedMutant[] = [
     name: 'job timeout ignored',
     focus: queueWith('hung handler'),
     hazard: 'A hung handler keeps its job.',
-    replacements: [{ file: ATTEMPT, find: 'worker.deps, settings.limits,', replace: 'worker.deps, {},' }],
+    replacements: [{ file: ATTEMPT, find: 'POLICIES.job, settings.limits,', replace: 'POLICIES.job, {},' }],
   },
   {
     name: 'job timeout does not abort the signal',
     focus: queueWith('hung handler'),
     hazard: 'A handler continues while another consumer runs its job.',
     replacements: [
-      { file: ATTEMPT, find: 'this.assignment.stop(detail);', replace: '' },
+      { file: ATTEMPT, find: 'assignment.stop(detail)', replace: 'void detail' },
       { file: ATTEMPT, find: "assignment.end('the attempt has ended');", replace: '' },
     ],
   },

@@ -213,12 +213,12 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: RUN_UNDER,
-        find: 'const result = await work.finally(',
+        find: 'const end = await supervise(owned, policy, limits, start);',
         replace:
+          'const work = supervise(owned, policy, limits, start);\n' +
           'await Promise.race([work, new Promise((resolve) => clock.setTimer(() => resolve(undefined), 1000))]);\n' +
-          'void work.catch(() => undefined);\n' +
           'await grant.release();\n' +
-          'const result = await work.finally(',
+          'const end = await work;',
       },
     ],
   },
@@ -229,9 +229,13 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ELECTION,
-        find: 'afterAbort(clock, grant.signal, stopTimeout, overrun)',
+        find: 'const end = await supervise(owned, policy, { ...limits, signal }, serve);',
         replace:
-          'stopTimeout > 0 ? onAbort(grant.signal, () => reject(grant.signal.reason)) : afterAbort(clock, grant.signal, 0, overrun)',
+          'const untilLoss = (): Promise<Result> => new Promise((resolve, reject) => {\n' +
+          '  onAbort(grant.signal, () => reject(grant.signal.reason));\n' +
+          '  serve().then(resolve, reject);\n' +
+          '});\n' +
+          'const end = await supervise(owned, policy, { ...limits, signal }, untilLoss);',
       },
     ],
   },
@@ -243,8 +247,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ELECTION,
-        find: '        this.#overrun = work.then(forget, forget);\n',
-        replace: '        work.then(forget, forget);\n',
+        find: 'this.#overrun = settled.promise;',
+        replace: '',
       },
     ],
   },

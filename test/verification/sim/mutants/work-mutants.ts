@@ -92,9 +92,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'feed committed before its batch',
     focus: FEED_WITHOUT_SINK,
     hazard: 'A consumer that dies during a batch loses its events.',
-    replacements: [
-      { file: FEED, find: 'await this.#run(() => {', replace: 'await commit();\nawait this.#run(() => {' },
-    ],
+    replacements: [{ file: FEED, find: 'await this.#run(call,', replace: 'await commit();\nawait this.#run(call,' }],
   },
   {
     name: "feed ignores the sink's cursor",
