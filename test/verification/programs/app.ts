@@ -1,13 +1,13 @@
 /** Starts and closes the processes of a program. Each process runs all services. */
 import type { Client } from '../../../client/index.js';
 import { runCallback } from './callback.js';
-import { checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.js';
+import { checkDrain, checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.js';
 import { mayBeLate, mayStayOpenMs } from './exceptions.js';
-import { checkLoops } from './loops.js';
 import { recipeOf } from './recipes.js';
 import { type App, codeOf, OwnError, type ServiceRun, type World } from './world.js';
 
 const RETRY_MS = 2_500;
+const CLOSE_TIMEOUT_MS = 5_000;
 /** A closed client has no timer once its callbacks have been over for this long. */
 const IDLE_MS = 1_000;
 
@@ -25,7 +25,7 @@ export function startApp(world: World, slot: number): void {
       connectedAt: world.now,
       stop: new AbortController(),
       pending: new Set(),
-      close: (timeout, isInCallback = false) => close(world, app, timeout, isInCallback, timers),
+      close: (timeout, isAwaitedByCallback = false) => close(world, app, timeout, isAwaitedByCallback, timers),
     };
     world.apps.push(app);
     return Promise.all(world.services.map((service) => serve(world, app, service)));
@@ -47,15 +47,12 @@ async function serve(world: World, app: App, service: ServiceRun): Promise<void>
     try {
       await invoke((work) => runCallback(world, invocation, work));
       checkResolution(world, invocation);
-      checkLoops(world, invocation);
     } catch (error) {
       world.cluster.note(`${app.name}: ${service.name} rejects with ${String(error)}`);
       const isOwnFailure = error instanceof OwnError || invocation.calls.at(-1)?.isSuperseded;
       if (app.stoppedAt === undefined && !isOwnFailure) service.rejections.add(codeOf(error));
       checkRejection(world, invocation, error);
-      checkLoops(world, invocation, error);
     }
-    invocation.isSettled = true;
     app.pending.delete(service);
     checkWait(world, invocation);
     await app.process.sleep(world.isCalm ? 3 * RETRY_MS : RETRY_MS);
@@ -65,18 +62,22 @@ async function serve(world: World, app: App, service: ServiceRun): Promise<void>
 async function close(
   world: World,
   app: App,
-  timeout: number,
-  isInCallback: boolean,
+  given: number | undefined,
+  isAwaitedByCallback: boolean,
   timers: ReadonlySet<{ readonly ms: number }>,
 ): Promise<void> {
+  const timeout = given ?? Math.max(CLOSE_TIMEOUT_MS, ...world.services.map(({ options }) => options.stopTimeout ?? 0));
   const deadline = world.now + timeout + TIMEOUT_SLACK_MS;
-  world.cluster.note(`${app.name} closes with a timeout of ${timeout} ms`);
+  world.cluster.note(
+    `${app.name} closes ${given === undefined ? 'without a timeout' : `with a timeout of ${given} ms`}`,
+  );
   app.state = 'closing';
   retire(world, app);
-  await app.client.close({ timeout });
+  await app.client.close(given === undefined ? {} : { timeout: given });
   app.state = 'closed';
   world.cluster.note(`${app.name}: close resolves`);
   if (world.now > deadline && !mayBeLate(app)) world.report('close-overruns', undefined, app.name);
+  if (given === undefined) checkDrain(world, app);
   app.process.clock.setTimer(
     () => {
       const calls = world.services.flatMap((service) => service.calls).filter((call) => call.app === app);
@@ -84,7 +85,7 @@ async function close(
       if (isIdle && !mayBeLate(app))
         for (const { ms } of timers) world.report('timer-after-close', undefined, `${ms} ms in ${app.name}`);
     },
-    Math.max(mayStayOpenMs(isInCallback, timeout), 1.5 * IDLE_MS),
+    Math.max(mayStayOpenMs(isAwaitedByCallback, timeout), 1.5 * IDLE_MS),
   );
 }
 

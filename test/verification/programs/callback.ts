@@ -4,7 +4,8 @@ import { checkLoss, checkOwnership, checkStart, type Invocation } from './checks
 import { closeAfterWork, registerCloser } from './closers.js';
 import { APPROVAL_KEY } from './inputs.js';
 import { runLoop } from './loops.js';
-import { type Behavior, uses } from './plan.js';
+import { type Behavior, RECORDED, uses } from './plan.js';
+import { quitsNow, seesStop } from './quits.js';
 import { checkProgress, checkStall, hangsForGood, reportProgress } from './stalls.js';
 import { runNested, takeStep } from './steps.js';
 import { type Call, callsFor, codeOf, OwnError, type Work, type World } from './world.js';
@@ -12,17 +13,20 @@ import { type Call, callsFor, codeOf, OwnError, type Work, type World } from './
 const STEP_MS = 2_000;
 const CALM: Behavior = { ms: 0, obeys: 'stopSignal' };
 
-/** Resolves with the index of the call in its service. */
-export function runCallback(world: World, invocation: Invocation, work: Work): Promise<number> {
+/** Resolves with the index of the call in its service, or with undefined if the work has quit. */
+export function runCallback(world: World, invocation: Invocation, work: Work): Promise<number | undefined> {
   const { app, service, calls } = invocation;
   // The behavior does not depend on the order of the items, which can differ between releases.
   const turn = work.item + callsFor(service, work.item).length;
   const behavior = (!world.isCalm && service.behaviors[turn % service.behaviors.length]) || CALM;
+  // A retry can replace the signals of a handle.
+  const { signal, stopSignal, lostSignal } = work.signals;
   const call: Call = {
     ...work,
+    signals: { signal, stopSignal, lostSignal },
     app,
     service,
-    lost: work.signals.lostSignal ?? work.signals.signal,
+    lost: lostSignal ?? signal,
     startedAt: world.now,
     progressAt: world.now,
   };
@@ -32,13 +36,13 @@ export function runCallback(world: World, invocation: Invocation, work: Work): P
   checkStart(world, call);
   service.calls.push(call);
   calls.push(call);
-  void runLoop(world, invocation, call, behavior);
+  void runLoop(world, call, behavior);
   if (!behavior.untraced) return record(world, call, behavior);
   // V8 follows a promise's own `resolve` function, but not a function that calls it.
   return new Promise((resolve, reject) => void record(world, call, behavior).then((index) => resolve(index), reject));
 }
 
-async function record(world: World, call: Call, behavior: Behavior): Promise<number> {
+async function record(world: World, call: Call, behavior: Behavior): Promise<number | undefined> {
   const { app, service, lost } = call;
   const onLost = (): void => {
     call.lostAt = world.now;
@@ -48,8 +52,13 @@ async function record(world: World, call: Call, behavior: Behavior): Promise<num
   lost.addEventListener('abort', onLost);
   try {
     await act(world, call, behavior);
-    call.isSuccess = call.isFinished === true && !lost.aborted;
-    return service.calls.indexOf(call);
+    const hasQuit = call.hasSeenStop === true && call.isFinished !== true;
+    // The result of a `once` function and the commit of an acknowledgement show that the work is complete.
+    const isProven =
+      service.recipe === 'once' ? !hasQuit : !hasQuit && behavior.end === 'commit' && call.commit !== undefined;
+    call.isInterrupted = uses(service, RECORDED) && call.hasSeenStop === true && !isProven;
+    call.isSuccess = call.isFinished === true && !lost.aborted && !call.isInterrupted;
+    return hasQuit ? undefined : service.calls.indexOf(call);
   } catch (error) {
     call.error = error;
     call.hasTimedOutConnected = codeOf(error) === 'DEADLINE_EXCEEDED' && app.client.state === 'connected';
@@ -67,7 +76,9 @@ async function record(world: World, call: Call, behavior: Behavior): Promise<num
 
 async function act(world: World, call: Call, behavior: Behavior): Promise<void> {
   const { app, service, signals } = call;
-  const { obeys, step, end } = behavior;
+  const { obeys, quits, step, end } = behavior;
+  let hasQuit = false;
+  const isOver = (): boolean => hasQuit || app.isTornDown === true;
   const pause = async (ms: number): Promise<void> => {
     await app.process.sleep(ms);
     checkOwnership(world, call);
@@ -76,7 +87,9 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
   const workFor = async (ms: number, obeyed = signals): Promise<void> => {
     await pause(ms);
     if (app.isTornDown) return;
-    if (obeys) obeyed[obeys]?.throwIfAborted();
+    hasQuit = quits !== undefined && (await quitsNow(call, quits));
+    if (hasQuit) return;
+    if (obeys && !quits) obeyed[obeys]?.throwIfAborted();
     const blockMs = takeDueBlock(world, call);
     if (blockMs !== undefined) await writeInBlock(world, call, blockMs);
     if (step) await takeStep(world, call, step);
@@ -86,16 +99,17 @@ async function act(world: World, call: Call, behavior: Behavior): Promise<void> 
   registerCloser(world, call, behavior);
   await runNested(call, behavior.nest, async (inner) => {
     await workFor(1);
-    for (let ms = 0; ms < behavior.ms && !world.isCalm && !app.isTornDown; ms += STEP_MS)
+    for (let ms = 0; ms < behavior.ms && !world.isCalm && !isOver(); ms += STEP_MS)
       await workFor(STEP_MS, behavior.obeysInner ? inner : signals);
-    call.hasWorked = end !== 'throw' && !app.isTornDown;
+    call.hasWorked = end !== 'throw' && !isOver();
   });
+  if (hasQuit) return;
   if (end === 'throw') throw new OwnError();
   call.hangs = end === 'hang';
   while (call.hangs && (!world.isCalm || hangsForGood(world, call))) await pause(STEP_MS);
   if (app.isTornDown || (end === 'watch' && !(await isApproved(call)))) return;
   const runsUntilStopped = uses(service, ['lead', 'partitions', 'workSet']) && !end && !behavior.close;
-  while (runsUntilStopped && !signals.stopSignal?.aborted) await workFor(STEP_MS);
+  while (runsUntilStopped && !seesStop(call)) await workFor(STEP_MS);
   checkOwnership(world, call);
   call.isFinished = true;
   if (end === 'commit') await call.commit?.(world.product.put('output', ''));

@@ -1,11 +1,11 @@
 /** Runs programs on clients with deliberate bugs, which the generator must report. */
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { type Client, workSet } from '../../../client/index.js';
+import { type Client, QuorateError, workSet } from '../../../client/index.js';
 import { testCluster, type TestProcess } from '../../../testing/index.js';
 import { compare } from './baseline.js';
 import { drawPlan } from './draw.js';
-import { ABORT, BLOCK, correct, planOf, STALLS } from './fixture.js';
+import { ABORT, BLOCK, CLOSE, correct, planOf, STALLS } from './fixture.js';
 import { CLOSERS, type Fault, LONG_GRACE_MS, type Options, type Plan } from './plan.js';
 import type { Product } from './product.js';
 import { type Result, runPlan } from './run.js';
@@ -83,11 +83,41 @@ const closesLate: Bug = (client, { sleep }) =>
 const leaksTimerInFirstProcess: Bug = ({ clock }, { name, sleep }) =>
   name === 'p0.0' && sleep(1).then(() => clock.setTimer(() => undefined, 600_000));
 const neverDisconnects: Bug = ({ lease }) => patch(lease, 'revokeAll', () => () => new Promise(() => undefined));
-const neverAborts = (signal: 'signal' | 'stopSignal'): Bug =>
-  inRecipes((run) => (callback, options) => {
-    const value = new AbortController().signal;
-    return run((argument) => callback(Object.defineProperty(argument, signal, { value })), options);
-  });
+/**
+ * Replaces a signal for each callback of `lead` and of the recipes of `inRecipes`. `create` gets the real `stopSignal`.
+ * A callback reads its signals at its start. The client reads them later, and gets the real ones.
+ */
+function replaces(name: 'signal' | 'stopSignal', create: (own: AbortSignal) => AbortSignal): Bug {
+  const wrap =
+    (run: Run): Run =>
+    (callback, options) =>
+      run((argument) => {
+        const handle = Object(argument);
+        const real = Object.getOwnPropertyDescriptor(handle, name);
+        const result = callback(
+          Object.defineProperty(handle, name, { value: create(handle.stopSignal), configurable: true }),
+        );
+        if (real === undefined) Reflect.deleteProperty(handle, name);
+        else Object.defineProperty(handle, name, real);
+        return result;
+      }, options);
+  return (client, process) => {
+    inRecipes(wrap)(client, process);
+    patch<(name: string) => object>(client, 'election', (election) => (key) => patch<Run>(election(key), 'lead', wrap));
+  };
+}
+/** Returns a signal that aborts after `own`, and whose reads the client cannot observe. */
+function following(own: AbortSignal, reason?: unknown): AbortSignal {
+  const controller = new AbortController();
+  own.addEventListener('abort', () => controller.abort(reason));
+  return controller.signal;
+}
+const neverAborts = (signal: 'signal' | 'stopSignal'): Bug => replaces(signal, () => new AbortController().signal);
+const { signal: sharedSignal } = new AbortController();
+const missesSeenStop = replaces('stopSignal', following);
+const reportsEndAsLoss = replaces('signal', (own) => following(own, new QuorateError('GRANT_LOST')));
+const closesAfter5s: Bug = (client) =>
+  patch<Client['close']>(client, 'close', (close) => (options) => close({ timeout: 5_000, ...options }));
 const resolvesAfterLoss = inRecipes(
   (run) =>
     (...args) =>
@@ -152,6 +182,26 @@ describe('the checks', () => {
       ['loop-beside-successor'],
       neverAborts('stopSignal'),
       planOf('mutex', { end: 'hang', loop: 'stopSignal' }, STALLS),
+    ],
+    [
+      ['signals-outlive-run', 'retry-reuses-signals'],
+      replaces('signal', () => sharedSignal),
+      planOf('queue', { ms: 0, end: 'throw' }),
+    ],
+    [
+      ['signals-outlive-run', 'loop-beside-successor'],
+      neverAborts('signal'),
+      planOf('lead', { end: 'commit', loop: 'signal' }),
+    ],
+    [['ended-term-is-lost'], reportsEndAsLoss, planOf('lead', { end: 'commit' })],
+    [['release-aborts'], replaces('stopSignal', () => AbortSignal.abort()), planOf('mutex')],
+    [['job-vanishes'], missesSeenStop, planOf('queue', { quits: 'poll' }, {}, ABORT)],
+    [['false-success'], missesSeenStop, { ...planOf('cron', { quits: 'poll' }, {}, CLOSE), processes: 1 }],
+    [['wrong-result'], missesSeenStop, { ...planOf('once', { quits: 'poll' }, {}, CLOSE), processes: 1 }],
+    [
+      ['close-cuts-stop-timeout'],
+      closesAfter5s,
+      planOf('queue', { ms: 24_000 }, { stopTimeout: 15_000 }, { ...CLOSE, ms: 15_000 }),
     ],
     [['failure-uses-no-attempt'], overrides({ attempts: 3 }), planOf('queue', { nest: 'steal' }, { attempts: 1 })],
     [

@@ -1,7 +1,8 @@
 /** The rules of the recipe contract that are checked while a program runs. */
 import * as allowed from './exceptions.js';
+import { checkPredecessors } from './ended-runs.js';
 import { checkItemStart } from './items.js';
-import { HANDLES, LOCK_RUNS, RECORDED, uses, WORKERS } from './plan.js';
+import { DISRUPTIONS, HANDLES, hasFault, LOCK_RUNS, OUTAGES, RECORDED, uses, WORKERS } from './plan.js';
 import { checkReturn } from './stalls.js';
 import {
   type App,
@@ -27,7 +28,6 @@ export interface Invocation {
   readonly service: ServiceRun;
   readonly calledAt: number;
   readonly calls: Call[];
-  isSettled?: boolean;
 }
 
 /** Checks a callback that is not in the record yet. */
@@ -40,6 +40,7 @@ export function checkStart(world: World, call: Call): void {
   const isStoppable = !uses(service, HANDLES) && !(service.options.steal && app.state === 'open');
   if ((app.stoppedAt ?? now) < now && isStoppable) report('starts-after-stop');
   checkReturn(world, call);
+  checkPredecessors(world, call);
   if (service.recipe === 'workSet') checkItemStart(world, call);
   if (!uses(service, RECORDED)) return;
   const earlier = callsFor(service, item);
@@ -80,6 +81,18 @@ export function checkLoss(world: World, call: Call): void {
     world.report('lost-in-grace', service, String(lost.reason));
 }
 
+/** Checks that a `close` without a timeout, which has just resolved, has left each running callback its `stopTimeout`. */
+export function checkDrain(world: World, app: App): void {
+  if (hasFault(world.plan, ...OUTAGES, ...DISRUPTIONS, 'block')) return;
+  const waitedMs = world.now - (app.stoppedAt ?? 0);
+  for (const service of world.services.filter((one) => uses(one, RECORDED))) {
+    const running = service.calls.filter((call) => call.app === app && call.endedAt === undefined);
+    const isAbandoned = running.some((call) => !allowed.hasTimedOut(call, world.now));
+    if (isAbandoned && waitedMs < (service.options.stopTimeout ?? 0) - 1)
+      world.report('close-cuts-stop-timeout', service, `${waitedMs} ms in ${app.name}`);
+  }
+}
+
 export function checkResolution(world: World, { app, service, calls }: Invocation): void {
   const last = calls.at(-1);
   if (uses(service, LOCK_RUNS) && (last?.wasOvertaken || last?.isStalled)) world.report('success-after-loss', service);
@@ -87,8 +100,8 @@ export function checkResolution(world: World, { app, service, calls }: Invocatio
 }
 
 /** Checks that all callers of `once` get the result of the same successful callback. */
-export function checkOnceResult(world: World, service: ServiceRun, key: number, result: number): void {
-  if (!service.calls[result]?.isSuccess || (service.results.get(key) ?? result) !== result)
+export function checkOnceResult(world: World, service: ServiceRun, key: number, result: number | undefined): void {
+  if (result === undefined || !service.calls[result]?.isSuccess || (service.results.get(key) ?? result) !== result)
     world.report('wrong-result', service, `key ${key}`);
 }
 

@@ -1,7 +1,7 @@
 /** Checks the recipes with hand-written plans, for cases that few seeds draw. */
 import { describe, expect, it } from 'vitest';
-import { ABORT, BLOCK, correct, planOf, STALLS } from './fixture.js';
-import { type Fault, WITH_CALLBACK } from './plan.js';
+import { ABORT, BLOCK, CLOSE, correct, planOf, STALLS } from './fixture.js';
+import { type Fault, RECORDED, STOP_CHECKS, WITH_CALLBACK, WORKERS } from './plan.js';
 import { runPlan } from './run.js';
 
 describe('a loop that an error has left running', () => {
@@ -17,6 +17,29 @@ describe('a loop that an error has left running', () => {
     const { findings, timeline } = await runPlan(correct, plan);
     expect(timeline.join('\n')).toContain('campaigns again');
     expect(findings).toEqual([]);
+  });
+});
+
+describe('a run that has ended', () => {
+  it.each([...WORKERS, 'cron', 'lead'] as const)('aborts its signals after an error: %s', async (recipe) => {
+    expect((await runPlan(correct, planOf(recipe, { ms: 0, end: 'throw', loop: 'signal' }))).findings).toEqual([]);
+  });
+
+  it('aborts the signals of a term whose callback has returned', async () => {
+    expect((await runPlan(correct, planOf('lead', { end: 'commit', loop: 'stopSignal' }))).findings).toEqual([]);
+  });
+});
+
+describe.each(RECORDED)('a callback of %s', (recipe) => {
+  it.each(STOP_CHECKS)('is interrupted if it returns after it has seen its stop: %s', async (quits) => {
+    const { findings, timeline } = await runPlan(correct, { ...planOf(recipe, { quits }, {}, CLOSE), processes: 1 });
+    expect(timeline.join('\n')).toContain('unfinished');
+    expect(findings).toEqual([]);
+  });
+
+  it('has its stopTimeout in a close without a timeout', async () => {
+    const plan = { ...planOf(recipe, { end: 'hang' }, { stopTimeout: 7_000 }, CLOSE), processes: 1 };
+    expect((await runPlan(correct, plan)).findings).toEqual([]);
   });
 });
 

@@ -12,8 +12,7 @@ const HANDLER_DELAY_MS = 1_500;
 export function registerCloser(world: World, { app, signals }: Call, { close }: Behavior): void {
   const shutDown = async (): Promise<void> => {
     if (!mayClose(world, app)) return;
-    // The SDK cannot recognize a virtual timer in a stack trace, so that timer counts as the callback.
-    await app.close(TIMEOUT_MS, close !== 'signalHandler');
+    await app.close(TIMEOUT_MS);
     app.isTornDown = true;
   };
   const handler = (): void => void shutDown();
@@ -23,21 +22,15 @@ export function registerCloser(world: World, { app, signals }: Call, { close }: 
       .sleep(HANDLER_DELAY_MS)
       .then(() => Promise.reject(new Error('a background task has failed')))
       .catch(handler);
-  if (close === 'signalHandler') {
-    // The SDK can observe the registration. The timer below stands for the signal.
-    process.once('SIGUSR2', handler);
-    world.cleanups.push(() => process.off('SIGUSR2', handler));
-  }
   // Node.js runs timers and signal handlers in the async context of their registration.
-  if (close === 'timer' || close === 'signalHandler')
-    app.process.clock.setTimer(AsyncResource.bind(handler), HANDLER_DELAY_MS);
+  if (close === 'timer') app.process.clock.setTimer(AsyncResource.bind(handler), HANDLER_DELAY_MS);
 }
 
-export async function closeAfterWork(world: World, { app }: Call, { close }: Behavior): Promise<void> {
+export async function closeAfterWork(world: World, { app }: Call, { close, untraced }: Behavior): Promise<void> {
   if (!mayClose(world, app)) return;
-  if (close === 'awaited') await app.close(TIMEOUT_MS, true);
+  if (close === 'awaited') await app.close(TIMEOUT_MS, !untraced);
   if (close === 'unawaited') {
-    void app.close(TIMEOUT_MS, true);
+    void app.close(TIMEOUT_MS);
     await app.process.sleep(500);
   }
 }

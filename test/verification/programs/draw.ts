@@ -19,6 +19,7 @@ import {
   RECORDED,
   type Service,
   STEPS,
+  STOP_CHECKS,
   STOPS,
   uses,
 } from './plan.js';
@@ -32,6 +33,9 @@ const CALL_TIMEOUT_MS = 5_000;
 const TTL_MS = 10_000;
 /** The usual time until a callback starts a block. */
 const BLOCK_DELAY_MS = 2_000;
+const CLOSE_TIMEOUT_MS = 5_000;
+/** Timers are the most common, and also stand for signal handlers. */
+const DRAWN_CLOSERS = CLOSERS.flatMap((closer) => (closer === 'timer' ? [closer, closer] : [closer]));
 
 export function drawPlan(seed: number): Plan {
   const random = streamOf(seed, 'program');
@@ -94,11 +98,23 @@ function drawService(seed: number, name: string, isCloser: boolean, fixed?: Reci
     nest: sometimes(random, 0.35, NESTS),
     obeysInner: sometimes(random, 0.5, [true]),
     end: sometimes(random, 0.4, ['throw', 'hang', 'commit', 'commit', uses({ recipe }, RECORDED) ? 'watch' : 'throw']),
-    close: isCloser ? pick(random, CLOSERS) : undefined,
+    close: isCloser ? pick(random, DRAWN_CLOSERS) : undefined,
     untraced: sometimes(random, 0.3, [true]),
   });
   const behaviors = Array.from({ length: 1 + random.below(2) }, drawBehavior);
-  return { name, recipe, options, behaviors: withTraits(streamOf(seed, `${name} traits`), behaviors, options) };
+  const service = {
+    name,
+    recipe,
+    options,
+    behaviors: withTraits(streamOf(seed, `${name} traits`), behaviors, options),
+  };
+  return uses(service, RECORDED) ? withQuits(streamOf(seed, `${name} quits`), service) : service;
+}
+
+/** Lets some callbacks return at their stop. It has its own random stream, so that recorded seeds keep their other draws. */
+function withQuits(random: Random, service: Service): Service {
+  const behaviors = service.behaviors.map((behavior) => ({ ...behavior, quits: sometimes(random, 0.4, STOP_CHECKS) }));
+  return { ...service, behaviors };
 }
 
 /** Adds loops, steals and progress. They have their own random stream, so that recorded seeds keep their other draws. */
@@ -156,7 +172,14 @@ function withBlock(random: Random, faults: readonly Fault[]): readonly Fault[] {
 
 function drawFault(random: Random, kinds: readonly FaultKind[], at: number, ms: number): Fault {
   const kind = pick(random, kinds);
-  return { kind, at, ms: kind === 'close' ? pick(random, [0, 5_000, 5_000, 30_000]) : ms, target: random.below(12) };
+  if (kind !== 'close') return { kind, at, ms, target: random.below(12) };
+  const timeout = pick(random, [
+    { ms: 0 },
+    { ms: CLOSE_TIMEOUT_MS },
+    { ms: CLOSE_TIMEOUT_MS, omitsTimeout: true },
+    { ms: 30_000 },
+  ] as const);
+  return { kind, at, ...timeout, target: random.below(12) };
 }
 
 function sometimes<const Value>(random: Random, probability: number, values: readonly Value[]): Value | undefined {

@@ -105,11 +105,6 @@ export function mayStallLate({ app, service }: Call): boolean {
   return service.options.outageGrace !== undefined || mayBeLate(app);
 }
 
-/** Contract, Stopping a callback: "always before the client passes a running callback's ownership on" */
-export function mayKeepSignals({ service, endedAt }: Call): boolean {
-  return service.recipe === 'cron' && endedAt !== undefined;
-}
-
 /** Contract, Giving up a lease: "The client retries the revocation until `client.close()`." */
 export function mayLeaveLease(app: App): boolean {
   return app.state !== 'open';

@@ -59,7 +59,7 @@ function inject(world: World, fault: Fault): Repair {
   }
 }
 
-function injectInto(world: World, app: App, { kind, ms }: Fault): Repair {
+function injectInto(world: World, app: App, { kind, ms, omitsTimeout }: Fault): Repair {
   const { cluster } = world;
   // A paused process handles a stop when it resumes, unless it is killed first.
   const inside = (action: () => void): void => void app.process.run(action).catch(ignore);
@@ -73,7 +73,7 @@ function injectInto(world: World, app: App, { kind, ms }: Fault): Repair {
       cluster.pause(app.name);
       return () => cluster.resume(app.name);
     case 'close':
-      return inside(() => void (app.state === 'open' && app.close(ms)));
+      return inside(() => void (app.state === 'open' && app.close(omitsTimeout ? undefined : ms)));
     case 'abort':
       return inside(() => {
         cluster.note(`${app.name} aborts its signal`);

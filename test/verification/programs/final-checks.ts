@@ -1,4 +1,5 @@
 /** The checks after the faults: every service recovers, the cluster's records are true, and `close` leaves nothing. */
+import { checkSignalsAborted } from './ended-runs.js';
 import * as allowed from './exceptions.js';
 import { leasesOf } from './faults.js';
 import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
@@ -41,6 +42,8 @@ export async function checkShutdown(world: World): Promise<void> {
   if (mayLeaveLease) await pollUntil(world, hasNoLease);
   if (!(await hasNoLease())) world.report('leftover-lease');
   for (const app of living) for (const service of app.pending) world.report('pending-after-close', service, app.name);
+  for (const call of world.services.flatMap(({ calls }) => calls))
+    if (living.includes(call.app)) checkSignalsAborted(world, call);
   const isClosed = async (): Promise<boolean> =>
     (await world.cluster.advanceUntil(Promise.all(living.map(refusesCalls)))).every(Boolean);
   await pollUntil(world, isClosed);
@@ -55,9 +58,13 @@ function refusesCalls({ client }: App): Promise<boolean> {
   );
 }
 
-async function pollUntil(world: World, isDone: () => boolean | Promise<boolean>): Promise<void> {
+async function pollUntil(world: World, isMet: () => boolean | Promise<boolean>): Promise<void> {
   const deadline = world.now + RECOVERY_MS_MAX;
-  while (!(await isDone()) && world.now < deadline) await world.cluster.advance(POLL_MS);
+  while (!(await isMet()) && world.now < deadline) await world.cluster.advance(POLL_MS);
+}
+
+function isDone({ isFinished, isInterrupted }: Call): boolean {
+  return isFinished === true && isInterrupted !== true;
 }
 
 function hangingCalls(world: World, { calls }: ServiceRun): readonly Call[] {
@@ -74,7 +81,7 @@ async function hasRecovered(world: World, service: ServiceRun): Promise<boolean>
       return ready.length === running.length && running.every(({ name }) => ready.some(({ id }) => id === name));
     }
     case 'feed': {
-      const keys = new Set(service.calls.flatMap((call) => (call.isFinished && call.keys) || []));
+      const keys = new Set(service.calls.flatMap((call) => (isDone(call) && call.keys) || []));
       return Array.from({ length: world.inputs }, (_, input) => INPUT_PREFIX + input).every((key) => keys.has(key));
     }
     case 'queue': {
@@ -102,7 +109,7 @@ async function checkJobs(world: World, service: ServiceRun): Promise<void> {
       world.report(`healthy-job-dead:${codeOf(calls.at(-1)?.error)}`, service, `job ${id}: ${error}`);
   }
   for (let job = 0; job < world.inputs; job += 1)
-    if (!service.deadLetters.has(job) && !callsFor(service, job).some(({ isFinished }) => isFinished))
+    if (!service.deadLetters.has(job) && !callsFor(service, job).some(isDone))
       world.report('job-vanishes', service, `job ${job}`);
 }
 

@@ -32,6 +32,7 @@ export const correct: Product = {
 
 export const STALLS: Options = { progressTimeout: 3_000 };
 export const ABORT: Fault = { kind: 'abort', at: 1_000, ms: 10_000, target: 0 };
+export const CLOSE: Fault = { kind: 'close', at: 3_000, ms: 5_000, target: 0, omitsTimeout: true };
 export const BLOCK: Fault = { kind: 'block', at: 0, ms: 6_000, target: 0 };
 
 export function planOf(

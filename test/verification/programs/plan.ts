@@ -11,7 +11,9 @@ export type Recipe = (typeof RECIPES)[number];
 
 export const STEPS = ['assertHeld', 'whenHeld', 'get', 'leader', 'require', 'transact', 'fenced'] as const;
 export const NESTS = ['request', 'once', 'acquire', 'cleanup'] as const;
-export const CLOSERS = ['awaited', 'unawaited', 'timer', 'signalHandler', 'errorHandler', 'abortHandler'] as const;
+export const CLOSERS = ['awaited', 'unawaited', 'timer', 'errorHandler', 'abortHandler'] as const;
+/** A callback reads `stopSignal.aborted`, or passes that signal to a watch, a lock or a read. */
+export const STOP_CHECKS = ['poll', 'watch', 'lock', 'get'] as const;
 
 /** An `outageGrace` that outlasts the faults of every plan. */
 export const LONG_GRACE_MS = 900_000;
@@ -21,6 +23,8 @@ export interface Behavior {
   readonly ms: number;
   /** The signal whose reason the work throws. */
   readonly obeys?: 'signal' | 'stopSignal' | undefined;
+  /** How the work sees its stop, after which it returns unfinished instead of obeying. Only for `RECORDED` recipes. */
+  readonly quits?: (typeof STOP_CHECKS)[number] | undefined;
   /** The signal that ends a parallel loop. Without it, the callback starts no loop. */
   readonly loop?: 'signal' | 'stopSignal' | undefined;
   /** Calls `reportProgress` after each step of the work. */
@@ -75,6 +79,8 @@ export interface Fault {
   readonly at: number;
   /** The duration of the fault, or the `timeout` of `close`. */
   readonly ms: number;
+  /** Calls `close` without a `timeout`. */
+  readonly omitsTimeout?: true;
   /** Selects the process, lease or item, modulo their number. */
   readonly target: number;
 }

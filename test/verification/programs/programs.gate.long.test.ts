@@ -36,11 +36,15 @@ it.skipIf(isGate).each([
   [20405, 'a job awaits close in an outage, and the client stays open to record it'],
   [21346, 'a partition worker stops at the end of an outage'],
 ])('seed %d passes, in which %s', async (seed) => {
-  // A work set or `releaseOnDisconnect` would change the timing that these seeds were recorded for.
+  // A work set, `releaseOnDisconnect` or a callback that quits would change the timing that these seeds were recorded for.
   const plan = drawPlan(seed);
   const services = plan.services
     .filter(({ recipe }) => recipe !== 'workSet')
-    .map((service) => ({ ...service, options: { ...service.options, releaseOnDisconnect: undefined } }));
+    .map((service) => ({
+      ...service,
+      options: { ...service.options, releaseOnDisconnect: undefined },
+      behaviors: service.behaviors.map((behavior) => ({ ...behavior, quits: undefined })),
+    }));
   const faults = plan.faults.filter((fault) => !isEdit(fault));
   expect(await programs('--plan', JSON.stringify({ ...plan, services, faults }))).toMatchObject({ code: 0 });
 });

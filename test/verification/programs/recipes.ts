@@ -12,7 +12,7 @@ export const PARTITIONS = 3;
 export const CRON_PERIOD_MS = 15_000;
 const CRON_RULE = '2,17,32,47 * * * * *';
 
-type Callback = (work: Work) => Promise<number>;
+type Callback = (work: Work) => Promise<number | undefined>;
 
 export function cronItem(scheduledAt: Date): number {
   return Math.floor((scheduledAt.getTime() - STARTS_AT.getTime()) / CRON_PERIOD_MS);
@@ -107,7 +107,7 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
         ...(ttl && { lockTtl: ttl }),
       });
       checkOnceResult(world, service, key, result);
-      service.results.set(key, result);
+      if (result !== undefined) service.results.set(key, result);
       nextKey = key + 1;
     },
     async cron(callback) {

@@ -46,7 +46,6 @@ export async function runPlan(product: Product, plan: Plan): Promise<Result> {
     };
   } finally {
     await cluster.close();
-    for (const cleanup of world.cleanups) cleanup();
     process.off('unhandledRejection', onUnhandled);
   }
 }

@@ -1,7 +1,7 @@
 /** The progress that callbacks report, and the checks of `progressTimeout`. */
 import * as allowed from './exceptions.js';
 import { LONG_GRACE_MS, uses } from './plan.js';
-import { type Call, callsFor, type World } from './world.js';
+import { type Call, callsFor, isAborted, type World } from './world.js';
 
 /** The client starts its timer shortly before the callback. */
 const TIMER_SLACK_MS = 1;
@@ -39,7 +39,7 @@ export function checkProgress(world: World, call: Call): void {
   const silentMs = world.now - call.progressAt;
   const isOverdue = silentMs > (service.options.progressTimeout ?? Infinity) + TIMER_SLACK_MS;
   const mustAbort = call.isStalled || (isOverdue && !call.isFinished && !allowed.mayStallLate(call));
-  if (mustAbort && !(call.lost.aborted && signals.signal.aborted && signals.stopSignal?.aborted))
+  if (mustAbort && !(call.lost.aborted && signals.signal.aborted && isAborted(signals.stopSignal)))
     world.report('stall-ignored', service, `${silentMs} ms in ${call.app.name}`);
 }
 

@@ -25,7 +25,7 @@ export interface App {
   /** The services whose call has not settled. */
   readonly pending: Set<ServiceRun>;
   /** Closes the client, and starts a successor. */
-  readonly close: (timeout: number, isInCallback?: boolean) => Promise<void>;
+  readonly close: (timeout: number | undefined, isAwaitedByCallback?: boolean) => Promise<void>;
   readonly connectedAt: number;
   stoppedAt?: number;
   state: 'open' | 'closing' | 'closed' | 'killed';
@@ -45,8 +45,8 @@ export interface Work {
   readonly owner: Owner;
   readonly signals: {
     readonly signal: AbortSignal;
-    readonly stopSignal?: AbortSignal;
-    readonly lostSignal?: AbortSignal;
+    readonly stopSignal?: AbortSignal | undefined;
+    readonly lostSignal?: AbortSignal | undefined;
   };
   /** The keys of a feed's batch. */
   readonly keys?: readonly string[];
@@ -73,7 +73,7 @@ export interface Call extends Work {
   hasWorked?: boolean;
   /** The work is complete, although its commit may fail. */
   isFinished?: boolean;
-  /** The callback has finished and returned before its signal aborted. */
+  /** The callback has finished and returned before its signal aborted, and was not interrupted. */
   isSuccess?: boolean;
   /** The callback has ended with the timeout of a call, while its client was connected. */
   hasTimedOutConnected?: boolean;
@@ -87,8 +87,10 @@ export interface Call extends Work {
   hangs?: boolean;
   /** The callback has failed because it has lost the lock that it took with `steal`. */
   isSuperseded?: boolean;
-  /** The loop has run beside a successor after the callback had ended. */
-  hasLeftLoop?: boolean;
+  /** The callback has read `stopSignal.aborted` as true, or that signal has ended one of its calls. */
+  hasSeenStop?: boolean;
+  /** The callback has returned after it had seen its stop, and its work must not count as done. */
+  isInterrupted?: boolean;
 }
 
 export interface ServiceRun extends Service {
@@ -111,7 +113,6 @@ export class World {
   readonly findings: Finding[] = [];
   /** The highest token that has written to each fenced resource. */
   readonly fences = new Map<string, number>();
-  readonly cleanups: (() => void)[] = [];
   /** An async context outside all callbacks. */
   readonly outside = new AsyncResource('Program');
   /** The number of jobs in each queue, and of keys in each feed. */
@@ -175,6 +176,11 @@ export function isHeld({ owner }: Pick<Work, 'owner'>): boolean {
   } catch {
     return false;
   }
+}
+
+/** Reads `aborted` so that the client cannot mistake a check for the callback. */
+export function isAborted(signal: AbortSignal | undefined): boolean {
+  return signal !== undefined && Reflect.get(AbortSignal.prototype, 'aborted', signal);
 }
 
 export function callsFor(service: ServiceRun, item: number): readonly Call[] {
