@@ -21,7 +21,7 @@ describe('a loop that an error has left running', () => {
 });
 
 describe('a run that has ended', () => {
-  it.each([...WORKERS, 'cron', 'lead'] as const)('aborts its signals after an error: %s', async (recipe) => {
+  it.each([...WORKERS, 'cron', 'once', 'lead'] as const)('aborts its signals after an error: %s', async (recipe) => {
     expect((await runPlan(correct, planOf(recipe, { ms: 0, end: 'throw', loop: 'signal' }))).findings).toEqual([]);
   });
 

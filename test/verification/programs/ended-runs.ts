@@ -7,7 +7,7 @@ import { type Call, isAborted, resourceOf, type World } from './world.js';
 export function abortsSignals({ service, endedAt, error, isInterrupted }: Call): boolean {
   if (endedAt === undefined) return false;
   const hasFailed = error !== undefined || isInterrupted === true;
-  return service.recipe === 'lead' || (hasFailed && uses(service, [...WORKERS, 'cron']));
+  return service.recipe === 'lead' || (hasFailed && uses(service, [...WORKERS, 'cron', 'once']));
 }
 
 /** A signal may be late, but only until the client has recovered from the faults. */

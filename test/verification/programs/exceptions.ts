@@ -1,11 +1,11 @@
 /**
- * The cases in which a check does not apply. Each quotes its section of docs/concepts/recipe-contract.md, and a test
- * compares the quotes with that page.
+ * The cases in which a check does not apply. Each quotes its section of docs/concepts/recipe-contract.md or
+ * docs/guides/shutdown.md, and a test compares the quotes with those pages.
  */
 import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
 import { type App, type Call, codeOf, OwnError, type World } from './world.js';
 
-/** Contract, Stopping a callback: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
+/** Contract, Signals: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
 export function mayBeEvicted(plan: Plan, { options }: Service): boolean {
   return options.steal === true || hasFault(plan, 'steal', 'revoke');
 }
@@ -50,7 +50,7 @@ export function mayRepeat({ plan, apps }: World, earlier: Call, next: Call): boo
   return isTaken || next.service.recipe === 'feed' || mayStayUnrecorded(plan, earlier);
 }
 
-/** Contract, Stalled callbacks: "A job or cron run uses an attempt, and its retry does not wait for the callback." */
+/** Contract, Stalled callbacks: "The run uses an attempt. | The retry starts." */
 export function hasTimedOut({ service, startedAt, endedAt, isStalled }: Call, now: number): boolean {
   if (isStalled) return true;
   // The consumer starts the timer shortly before the callback.
@@ -70,7 +70,7 @@ export function isOwnTimeout({ options }: Service, error: unknown): boolean {
 }
 
 /**
- * Contract, Stopping a callback: "and `lead` with `TERM_OVERRUN`"
+ * Contract, Lost ownership: "Without `restart`, the call rejects with `TERM_OVERRUN`."
  * Contract, Outcome of an error: "If the callback throws, a lock's `run`, `once`, `lead` and `consume` reject with that error."
  */
 export function isCallbackFailure(error: unknown): boolean {
@@ -110,7 +110,7 @@ export function mayLeaveLease(app: App): boolean {
   return app.state !== 'open';
 }
 
-/** Contract, Stopping a callback: "After `close` resolves, the client can stay open for its `timeout` plus 1 s, to record results." */
-export function mayStayOpenMs(isClosedInCallback: boolean, timeout: number): number {
-  return isClosedInCallback ? timeout + 1_000 : 0;
+/** Shutdown, Closing inside a callback: "The client closes when the callback returns." */
+export function mayStayOpenMs(isAwaitedByCallback: boolean, timeout: number): number {
+  return isAwaitedByCallback ? timeout + 1_000 : 0;
 }
