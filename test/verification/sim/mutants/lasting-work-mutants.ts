@@ -38,7 +38,7 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
   {
     name: 'early return recorded as done',
     hazard: 'A job that leaves its loop on a stop is deleted unfinished.',
-    test: { file: 'test/client/recipes/supervision.slow.test.ts', title: 'returns after it has read aborted' },
+    test: { file: 'test/client/recipes/supervision.slow.test.ts', title: 'is interrupted if it returns after' },
     replacements: [{ file: FATE, find: "'interrupted' : 'done'", replace: "'done' : 'done'" }],
   },
   {
