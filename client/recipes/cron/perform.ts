@@ -9,7 +9,8 @@ import { logLateError } from '../runtime/late-errors.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
 import type { Task } from '../runtime/running-tasks.js';
-import { afterAbort } from '../runtime/stopping.js';
+import type { Timer } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import type { CronDeps } from './cron-deps.js';
 import type { Attempt } from './schedule-state.js';
@@ -217,10 +218,13 @@ async function withDelayedStop<Result>(
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const over = new AbortController();
-  const cancel = afterAbort(clock, closing, timeoutMs, () => over.abort(closing.reason));
+  let timer: Timer | undefined;
+  const abort = (): void => over.abort(closing.reason);
+  const forget = onAbort(closing, () => (timer = clock.setTimer(abort, timeoutMs, { unref: true })));
   try {
     return await work(over.signal);
   } finally {
-    cancel();
+    forget();
+    timer?.cancel();
   }
 }

@@ -5,13 +5,6 @@ import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Grant } from './grant.js';
 import type { SupervisorDeps } from '../supervision/owned.js';
 
-const reports = new WeakMap<object, TermReport>();
-
-/** Reports the error of a term whose callback catches it, and then returns. */
-export function reportFailedTerm(term: object, error: unknown): void {
-  reports.get(term)?.failed(error);
-}
-
 /** Reports to the cluster how the callback of one term has ended. Only the first call counts. */
 export class TermReport {
   readonly #deps: SupervisorDeps;
@@ -21,8 +14,7 @@ export class TermReport {
   #isDecided = false;
   #hanging: Timer | undefined;
 
-  constructor(deps: SupervisorDeps, grant: Grant, term: object) {
-    reports.set(term, this);
+  constructor(deps: SupervisorDeps, grant: Grant) {
     this.#deps = deps;
     this.#grant = grant;
     this.#startedAt = deps.clock.now();

@@ -14,7 +14,7 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { traceFailure } from '../runtime/callback-trace.js';
 import type { Grant, GrantState } from './grant.js';
-import { reportFailedTerm } from './term-report.js';
+import type { TermReport } from './term-report.js';
 
 const RESIGN_OPTIONS = { to: true, ...CALL_OPTIONS } as const;
 
@@ -26,12 +26,14 @@ export class Term implements AsyncDisposable {
   /** Only the term of a callback has signals of its own, which abort while the grant is held. */
   readonly #ending: AbortController | undefined;
   readonly #stopping: AbortController | undefined;
+  readonly #report: TermReport | undefined;
   #isStopped = false;
 
-  /** @internal */
-  constructor(grant: Grant, { hasCallback }: { readonly hasCallback: boolean }) {
+  /** @internal Only the term of a callback has a `report`. */
+  constructor(grant: Grant, report?: TermReport) {
     this.#grant = grant;
-    if (!hasCallback) return;
+    if (report === undefined) return;
+    this.#report = report;
     this.#ending = new AbortController();
     this.#stopping = new AbortController();
     onAbort(grant.signal, () => this.#ending?.abort(grant.signal.reason));
@@ -127,7 +129,7 @@ export class Term implements AsyncDisposable {
    */
   recordError(error: unknown, staysCandidate: boolean): void {
     traceFailure(this, error);
-    if (staysCandidate && this.state !== 'lost') reportFailedTerm(this, error);
+    if (staysCandidate && this.state !== 'lost') this.#report?.failed(error);
   }
   /** @internal Stops the work that the ended callback has left running, before another process can lead. */
   abortSignals(): void {

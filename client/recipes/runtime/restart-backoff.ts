@@ -2,7 +2,7 @@ import { backoffDelayMs } from '../../core/backoff.js';
 import type { Random } from '../../lib/random.js';
 
 const DELAY_MS_MIN = 1_000;
-const DELAY_MS_MAX = 30_000;
+export const RESTART_DELAY_MS_MAX = 30_000;
 
 /** The delays before long-running work starts again after an error. They double from 1 s to 30 s. */
 export class RestartBackoff {
@@ -10,24 +10,23 @@ export class RestartBackoff {
 
   /** Records that the work has run for `ms`. After a long run, the delays start over. */
   ranFor(ms: number): void {
-    if (ms > DELAY_MS_MAX) this.#failures = 0;
+    if (ms > RESTART_DELAY_MS_MAX) this.#failures = 0;
   }
 
   nextMs(): number {
     this.#failures += 1;
-    return backoffDelayMs({ baseMs: DELAY_MS_MIN, maxMs: DELAY_MS_MAX }, this.#failures);
+    return backoffDelayMs({ baseMs: DELAY_MS_MIN, maxMs: RESTART_DELAY_MS_MAX }, this.#failures);
   }
 }
 
 /** Jitter adds up to this share of a delay, so that work that fails together does not start again together. */
 const JITTER = 1 / 2;
-export const JITTERED_MS_MAX: number = DELAY_MS_MAX;
 
 /**
  * Returns the same delays with jitter, after `failures` failed runs in a row of which the last has taken `ranMs`. That run
  * counts toward the maximum, so that work which hangs until a timeout notices a repair as soon as work that fails at once.
  */
 export function jitteredDelayMs(failures: number, ranMs: number, random: Random): number {
-  const maxMs = Math.floor(Math.max(DELAY_MS_MIN, (DELAY_MS_MAX - ranMs) / (1 + JITTER)));
+  const maxMs = Math.floor(Math.max(DELAY_MS_MIN, (RESTART_DELAY_MS_MAX - ranMs) / (1 + JITTER)));
   return backoffDelayMs({ baseMs: DELAY_MS_MIN, maxMs, jitter: 'addHalf' }, failures, random);
 }

@@ -37,8 +37,6 @@ const frames = {
 };
 
 const context = new CallContext<Task>();
-/** The running tasks of all clients that have `external`. */
-const externalTasks = new Set<Task>();
 const expiredTasks = new WeakSet<Task>();
 /** The client of each task that has `isRecorded`. */
 const recorders = new WeakMap<Task, RunningTasks>();
@@ -67,6 +65,7 @@ export class RunningTasks {
   readonly stopTimeouts = new StopTimeouts();
   readonly pauses = new PauseMonitor();
   readonly #running = new Set<Task>();
+  readonly #externalTasks = new Set<Task>();
   /** The tasks that only start callbacks. */
   readonly #workers = new WeakSet<Task>();
   /** The tasks that have called `close`. They must not wait for each other. */
@@ -137,7 +136,10 @@ export class RunningTasks {
     }
     const ending = new CallSignal();
     const forgetSignal = onAbort(signal, () => ending.abort(signal?.reason));
-    const forgetStop = onAbort(this.stopSignal, () => this.#isAnyRunning(callers) || ending.abort(refusal()));
+    const forgetStop = onAbort(
+      this.stopSignal,
+      () => callers.some((task) => this.has(task)) || ending.abort(refusal()),
+    );
     try {
       return await wait(ending);
     } catch (error) {
@@ -174,7 +176,8 @@ export class RunningTasks {
 
   /** Returns the tasks of all clients in whose async context the current code runs. */
   enclosing(): readonly Task[] {
-    return withParents([...enclosingTasks(), ...currentExternalTasks().filter((task) => this.has(task))]);
+    const external = [...this.#externalTasks].filter((task) => task.external?.isCurrent());
+    return withParents([...enclosingTasks(), ...external]);
   }
 
   /** Returns those of `enclosing` that this client waits for. */
@@ -211,7 +214,7 @@ export class RunningTasks {
   remove(task: Task): void {
     this.#running.delete(task);
     this.#closers.delete(task);
-    externalTasks.delete(task);
+    this.#externalTasks.delete(task);
     this.#notify();
   }
 
@@ -222,10 +225,6 @@ export class RunningTasks {
     this.pauses.close();
   }
 
-  #isAnyRunning(tasks: readonly Task[]): boolean {
-    return tasks.some((task) => this.#running.has(task));
-  }
-
   async #until(isDone: () => boolean): Promise<void> {
     while (!isDone()) await (this.#changed ??= createDeferred()).promise;
   }
@@ -233,7 +232,7 @@ export class RunningTasks {
   #add(task: Task): void {
     this.#running.add(task);
     if (task.isRecorded === true) recorders.set(task, this);
-    if (task.external !== undefined) externalTasks.add(task);
+    if (task.external !== undefined) this.#externalTasks.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
   }
 
@@ -241,10 +240,6 @@ export class RunningTasks {
     this.#changed?.resolve();
     this.#changed = undefined;
   }
-}
-
-function currentExternalTasks(): readonly Task[] {
-  return [...externalTasks].filter(({ external }) => external?.isCurrent());
 }
 
 function withParents(tasks: readonly Task[]): readonly Task[] {

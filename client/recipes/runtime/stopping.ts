@@ -1,8 +1,6 @@
 /** The signals, reasons and option checks of a graceful stop. */
 import { checkMs } from '../../core/numbers.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import { onAbort } from '../../lib/on-abort.js';
 
 /** Returns the reason for a `stopSignal`. Its outcome is `unknown`, because it interrupts a running callback. */
 export function stopReason(detail: string): QuorateError {
@@ -12,19 +10,6 @@ export function stopReason(detail: string): QuorateError {
 /** Accepts undefined, 0, a positive duration and Infinity. */
 export function checkStopTimeout(stopTimeout: unknown): void {
   if (stopTimeout !== undefined && stopTimeout !== 0) checkMs('stopTimeout', stopTimeout);
-}
-
-/** Calls `callback` `ms` after `signal` aborts, or from now if it already has. Returns a function that cancels this. */
-export function afterAbort(clock: Clock, signal: AbortSignal, ms: number, callback: () => void): () => void {
-  let timer: Timer | undefined;
-  const forget = onAbort(signal, () => {
-    // A stopped callback can outlast `client.close`, and its timeout must not keep the process alive.
-    timer = clock.setTimer(callback, ms, { unref: true });
-  });
-  return () => {
-    forget();
-    timer?.cancel();
-  };
 }
 
 /** Returns whether `error` is how an API such as `fetch`, a timer or the client reports that `signal` aborted. */

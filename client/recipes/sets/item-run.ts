@@ -8,7 +8,7 @@ import { messageOf } from '../../core/quorate-error.js';
 import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import type { Timer } from '../../lib/clock.js';
 import { logLateError } from '../runtime/late-errors.js';
-import { JITTERED_MS_MAX, jitteredDelayMs } from '../runtime/restart-backoff.js';
+import { RESTART_DELAY_MS_MAX, jitteredDelayMs } from '../runtime/restart-backoff.js';
 import type { CallbackReport } from '../runtime/work-reports.js';
 import type { Worker } from '../runtime/worker.js';
 import { Assignment } from './assignment.js';
@@ -96,7 +96,7 @@ export class ItemRun {
     const { worker, source } = this.#host;
     const { clock, logger } = worker.deps;
     if (inherited !== undefined && inherited.backoffMs > 0)
-      await this.#wait(inherited.seenAt + Math.min(inherited.backoffMs, JITTERED_MS_MAX) - clock.now());
+      await this.#wait(inherited.seenAt + Math.min(inherited.backoffMs, RESTART_DELAY_MS_MAX) - clock.now());
     while (this.#mayStart) {
       const prepared = source.prepare(this.id, this.assignment);
       const body = typeof prepared === 'function' ? prepared : await prepared.catch((error) => this.#reject(error));
@@ -228,7 +228,7 @@ export class ItemRun {
   /** The next owner waits for the backoff. If no worker may run the item, it waits for a replacement worker instead. */
   #stallReport(): CallbackReport {
     const { policy, rebalanceDelay } = this.#host.spec;
-    return this.#outcome('stalled', { delayMs: policy.runsBesideStalled ? JITTERED_MS_MAX : rebalanceDelay });
+    return this.#outcome('stalled', { delayMs: policy.runsBesideStalled ? RESTART_DELAY_MS_MAX : rebalanceDelay });
   }
 
   #report(end: 'failed' | 'returned', fields: Partial<CallbackReport>): void {

@@ -1,20 +1,15 @@
 /** What a recipe passes to `supervise`: the ownership of its callback, and the callback's limits. */
 import type { Lease } from '../../api/lease.js';
-import type { ClientState } from '../../calls/caller.js';
 import type { OwnershipEvent } from '../../core/callback-fate.js';
 import type { Cause } from '../../core/work-fate.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
 import type { Traced } from '../runtime/callback-trace.js';
 import type { NestedLock } from '../runtime/nested-locks.js';
 import type { RunningTasks, Task } from '../runtime/running-tasks.js';
 import type { CallbackReport, WorkReports } from '../runtime/work-reports.js';
+import type { RegistryDeps } from './unfinished-callbacks.js';
 
-export interface SupervisorDeps {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface SupervisorDeps extends RegistryDeps {
   readonly tasks: RunningTasks;
-  readonly state: () => ClientState;
   readonly reports?: WorkReports;
 }
 
