@@ -18,6 +18,7 @@ type NoRecipe =
   | 'schedules'
   | 'isExactlyOnce'
   | 'clock'
+  | 'defaultCloseTimeout'
   | 'kv'
   | 'lease'
   | 'admin'
