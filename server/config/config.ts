@@ -37,10 +37,8 @@ export interface ServerConfig {
   readonly [VALIDATED]: true;
 }
 
-/**
- * Most fields mirror the flag of the same name. Lists are non-empty unless their comment says otherwise.
- * @internal
- */
+// Most fields mirror the flag of the same name. Lists are non-empty unless their comment says otherwise.
+/** @internal */
 export interface ServerConfig {
   readonly name: string;
   readonly dataDir: string;

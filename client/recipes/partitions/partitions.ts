@@ -7,7 +7,7 @@ import { checkFunction } from '../runtime/arguments.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../runtime/worker.js';
 import type { Assignment } from '../sets/assignment.js';
-import { HANDOVER_MS, type ItemSource, type SetSpec } from '../sets/item-source.js';
+import type { ItemSource, SetSpec } from '../sets/item-source.js';
 import { PARTITION_POLICY } from '../sets/set-policy.js';
 import { runSetWorker } from '../sets/set-worker.js';
 
@@ -44,7 +44,7 @@ export class Partitions {
     checkName('the name of a partition set', name);
     checkOptions('client.partitions', options, OPTIONS);
     checkInteger('count', options?.count, 1, PARTITIONS_MAX);
-    const { count, rebalanceDelay = 0, stopTimeout = HANDOVER_MS } = options;
+    const { count, rebalanceDelay = 0, stopTimeout } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
     checkStopTimeout(stopTimeout);
     this.#deps = deps;
@@ -76,7 +76,6 @@ export class Partitions {
       prefix: partitionsPrefix(name),
       fields: { count },
       rebalanceDelay,
-      stopTimeout: options.stopTimeout ?? stopTimeout,
       progressTimeout: options.progressTimeout ?? Infinity,
       compare: (a, b) => Number(a) - Number(b),
       namesOf: (id) => {
@@ -85,7 +84,7 @@ export class Partitions {
       },
       open: (_, onChange) => numbersBelow(count, body, onChange),
     };
-    await runSetWorker(this.#deps, spec, options);
+    await runSetWorker(this.#deps, spec, { ...options, stopTimeout: options.stopTimeout ?? stopTimeout });
   }
 }
 

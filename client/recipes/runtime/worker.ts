@@ -57,7 +57,7 @@ export interface WorkerOptions extends DisconnectOptions, OutageOptions, Progres
    * How many milliseconds a callback keeps its job, batch or partition after its `stopSignal` has aborted. Default:
    * 30,000, and 10,000 for partitions.
    */
-  readonly stopTimeout?: number;
+  readonly stopTimeout?: number | undefined;
 }
 
 export const WORKER_OPTIONS: NamesOf<WorkerOptions> = {

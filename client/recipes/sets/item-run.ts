@@ -14,7 +14,7 @@ import type { Worker } from '../runtime/worker.js';
 import { Assignment } from './assignment.js';
 import type { Blame } from './blame.js';
 import type { HungCallbacks } from './hung-callbacks.js';
-import { HANDOVER_MS, type ItemNames, type ItemSource, type SetSpec } from './item-source.js';
+import type { ItemNames, ItemSource, SetSpec } from './item-source.js';
 import { faultMsOf, recoveryMsOf } from './recovery.js';
 import type { StoredFailure } from './set-board.js';
 import { ownerKey } from './set-keys.js';
@@ -149,9 +149,7 @@ export class ItemRun {
       abortSignals: () => this.#reassign(),
       onLateError: (error) => logLateError(deps.logger, `the ended ${this.#name}`, error),
     };
-    // Only a `stopTimeout` that the application has set extends `client.close`.
-    const stopTimeout = spec.stopTimeout === HANDOVER_MS ? worker.stopTimeout : spec.stopTimeout;
-    const limits = { stopTimeout, progressTimeout: spec.progressTimeout };
+    const limits = { stopTimeout: worker.stopTimeout, progressTimeout: spec.progressTimeout };
     const stop = (): void => assignment.windDown('the worker is stopping');
     return superviseWhenFree(owned, POLICIES[spec.noun], limits, () => {
       this.#startedAt = deps.clock.now();

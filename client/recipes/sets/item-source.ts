@@ -6,9 +6,6 @@ import type { Worker } from '../runtime/worker.js';
 import type { Assignment } from './assignment.js';
 import type { SetPolicy } from './set-policy.js';
 
-/** The default `stopTimeout`. */
-export const HANDOVER_MS = 10_000;
-
 /** The items that exist. Each has an ID, which is one segment of a key. */
 export interface ItemSource {
   /** False while the items are being read. */
@@ -42,7 +39,6 @@ export interface SetSpec {
   /** The fields of the worker's record that never change. All workers must have the same `count` and `prefix`. */
   readonly fields: Pick<WorkerRecord, 'count' | 'prefix' | 'address'>;
   readonly rebalanceDelay: number;
-  readonly stopTimeout: number;
   readonly progressTimeout: number;
   /** The order in which all workers list the free items. */
   compare(this: void, a: string, b: string): number;

@@ -1,6 +1,7 @@
 /** The items of one worker. It starts and ends their runs as the board changes, and lists the writes that they need. */
 import type { ItemFailure } from '#common/recipes/sets.js';
 import { waitAtMost } from '../../calls/waiting.js';
+import { POLICIES } from '../../core/callback-fate.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { BATCH_OPS } from '../runtime/worker.js';
 import { releaseEarly } from './early-release.js';
@@ -144,11 +145,16 @@ export class OwnedItems {
           worker.warn(`its items move only when all have stopped: ${messageOf(error)}`, error);
       });
     await worker.drain(
-      spec.stopTimeout,
+      this.#stopTimeout,
       runs.map(({ running }) => running),
     );
     drained.abort();
     for (const run of runs) run.end('the worker has stopped');
+  }
+
+  get #stopTimeout(): number {
+    const { worker, spec } = this.#host;
+    return worker.stopTimeout ?? POLICIES[spec.noun].stopTimeout;
   }
 
   #handOver(run: ItemRun, reason: string): void {
@@ -156,7 +162,7 @@ export class OwnedItems {
     const { deps, signal } = worker;
     this.#leaving.add(run);
     run.assignment.windDown(reason);
-    void waitAtMost(deps.clock, spec.stopTimeout, run.running, signal).then(() => {
+    void waitAtMost(deps.clock, this.#stopTimeout, run.running, signal).then(() => {
       // A stopping worker waits for all its functions itself.
       if (!signal.aborted) run.end(`the ${spec.noun} was handed over`);
     });

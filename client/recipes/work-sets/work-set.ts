@@ -16,7 +16,7 @@ import { checkFunction } from '../runtime/arguments.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkDeps, type WorkerOptions } from '../runtime/worker.js';
 import type { Assignment } from '../sets/assignment.js';
-import { HANDOVER_MS, type SetSpec } from '../sets/item-source.js';
+import type { SetSpec } from '../sets/item-source.js';
 import { WORK_SET_POLICY } from '../sets/set-policy.js';
 import { runSetWorker } from '../sets/set-worker.js';
 import { decodeItem, type ItemSettings } from './item-settings.js';
@@ -81,7 +81,7 @@ export class WorkSet<Value> {
   readonly #deps: WorkDeps;
   readonly #settings: ItemSettings<Value>;
   readonly #rebalanceDelay: number;
-  readonly #stopTimeout: number;
+  readonly #stopTimeout: number | undefined;
 
   /** @internal */
   constructor(deps: WorkDeps, name: string, options: WorkSetOptions<Value>) {
@@ -89,7 +89,7 @@ export class WorkSet<Value> {
     if (typeof options !== 'object' || options === null)
       throw invalid('workSet needs options such as { prefix, value: schema }', options);
     checkOptions('workSet', options, OPTIONS);
-    const { prefix, value, codec, rebalanceDelay = 0, stopTimeout = HANDOVER_MS } = options;
+    const { prefix, value, codec, rebalanceDelay = 0, stopTimeout } = options;
     const { maxKeys = MIRROR_LIMITS.maxKeys, maxBytes = MIRROR_LIMITS.maxBytes } = options;
     checkPrefix(prefix, workSetPrefix(name));
     checkSchema('value', value);
@@ -141,7 +141,6 @@ export class WorkSet<Value> {
       prefix: workSetPrefix(name),
       fields: { prefix, address },
       rebalanceDelay: this.#rebalanceDelay,
-      stopTimeout: options.stopTimeout ?? this.#stopTimeout,
       progressTimeout: options.progressTimeout ?? Infinity,
       compare: (a, b) => (a < b ? -1 : Number(a > b)),
       namesOf: (id) => {
@@ -150,7 +149,7 @@ export class WorkSet<Value> {
       },
       open: (worker, onChange, onBatch) => new KeySource(worker, settings, start, onChange, onBatch),
     };
-    await runSetWorker(this.#deps, spec, workerOptions);
+    await runSetWorker(this.#deps, spec, { ...workerOptions, stopTimeout: options.stopTimeout ?? this.#stopTimeout });
   }
 
   /**

@@ -228,3 +228,14 @@ it('client.close takes no time from the stopTimeout of an idle consumer, or of a
   await cluster.advance(500);
   await expect(cluster.advanceUntil(client.close(), { timeLimit: 6_000 })).resolves.toBeUndefined();
 });
+
+it('client.close waits for the stopTimeout of a set, even if that equals the default', async () => {
+  const { cluster, client } = await startWithClients();
+  void client.partitions('p', { count: 1, stopTimeout: 10_000 }).run(never);
+  await cluster.advance(500);
+  let isClosed = false;
+  const closing = client.close().then(() => (isClosed = true));
+  await cluster.advance(9_000);
+  expect(isClosed).toBe(false);
+  await cluster.advanceUntil(closing, { timeLimit: 3_000 });
+});

@@ -194,6 +194,21 @@ describe('the NestJS module', () => {
     expect(logged).toContain('warn @LeaderOnly Stuck.lead has not stopped within the shutdownTimeout of 500 ms');
   });
 
+  it('waits for the stopTimeout of a job if it has no shutdownTimeout', async () => {
+    class Slow {
+      @ClusterCron('slow', { ...EVERY_SECOND, stopTimeout: 20_000 })
+      async run(): Promise<void> {
+        events.push('starts');
+        await sleep(8_000);
+        events.push('ends');
+      }
+    }
+    const app = await start(ownClient, Slow);
+    await until(() => events.length === 1);
+    await cluster.advanceUntil(app.close(), { timeLimit: 10_000 });
+    expect(events).toEqual(['starts', 'ends']);
+  });
+
   it('fails the startup while the cluster is down, unless connectTimeout is Infinity', async () => {
     cluster.kill('m1');
     await expect(start(ownClient)).rejects.toMatchObject({ code: 'UNAVAILABLE' });

@@ -20,7 +20,7 @@ const calls: Record<string, (client: Client, options: object) => Promise<unknown
   'election.campaign': (client, options) => client.election('a').campaign(options),
   'election.lead': (client, options) => client.election('a').lead(noop, options),
   'barrier.enter': (client, options) =>
-    client.barrier('a').enter('ttl' in options ? { count: 1, ...options } : (options as never)),
+    client.barrier('a').enter(('ttl' in options ? { count: 1, ...options } : options) as never),
 };
 
 it.each(Object.entries(calls))('%s refuses a lock as options, and a ttl in seconds', async (_, call) => {
