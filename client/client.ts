@@ -13,26 +13,26 @@ import type { CronOptions } from './recipes/cron/spec.js';
 import type { DroppedCalls } from './calls/dropped-calls.js';
 import type { Admission } from './recipes/runtime/admission.js';
 import { BackgroundReleases } from './recipes/locks/background-releases.js';
-import { Barrier } from './recipes/locks/barrier.js';
+import { Barrier } from './recipes/barriers/barrier.js';
 import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';
-import { Election } from './recipes/locks/election.js';
+import { Election } from './recipes/elections/election.js';
 import { type IdBlock, Ids, type IdsOptions } from './recipes/data/ids.js';
 import { CrowdLimits } from './recipes/locks/crowd-limits.js';
-import { Latch } from './recipes/locks/latch.js';
+import { Latch } from './recipes/barriers/latch.js';
 import { Mirror, type MirrorOptions } from './recipes/data/mirror.js';
 import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/once.js';
 import { OnceResults } from './recipes/data/once-results.js';
 import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/data/rate-limiter.js';
 import { Reservations } from './recipes/data/reservations.js';
 import { transact, type Transaction, type TransactOptions } from './recipes/data/transact.js';
-import type { LockDeps } from './recipes/locks/own-locks.js';
+import type { LockDeps } from './recipes/locks/self-waits.js';
 import { RequestOrder } from './recipes/locks/request-order.js';
 import { WebLocks } from './recipes/locks/web-locks.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
 import { checkStringName } from './recipes/runtime/arguments.js';
-import { Closing, closeTimeoutOf } from './recipes/runtime/closing.js';
-import { RunningTasks } from './recipes/runtime/running-tasks.js';
+import { Closing, closeTimeoutOf } from './recipes/supervision/closing.js';
+import { RunningTasks } from './recipes/supervision/running-tasks.js';
 import { innerTimeoutMs } from './recipes/runtime/retry.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
 import { Mutex, type MutexOptions } from './recipes/locks/mutex.js';
@@ -51,9 +51,9 @@ import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
 import { type LeaseDeps, Leases } from './api/lease.js';
-import { WorkSet } from './recipes/work-sets/work-set.js';
-import { OwnedLocks } from './recipes/locks/owned-locks.js';
-import { defineOwnedLocks } from './owned-lock.js';
+import { WorkSet } from './recipes/sets/work-set.js';
+import { ExpiringLocks } from './recipes/locks/expiring/expiring-locks.js';
+import { defineOwnedLocks } from './expiring-lock-calls.js';
 import { defineWorkSets } from './work-set.js';
 import { defineLiveness } from './api/liveness.js';
 import { pause } from './calls/waiting.js';
@@ -67,11 +67,11 @@ import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchOptions, type Watc
 import { invalidArgument } from './core/quorate-error.js';
 import { shareAcrossCopies } from './core/shared-class.js';
 import { Feed, type FeedOptions } from './recipes/feed/feed.js';
-import { Partitions, type PartitionsOptions } from './recipes/partitions/partitions.js';
+import { Partitions, type PartitionsOptions } from './recipes/sets/partitions.js';
 import { Queue, type QueueOptions, withDefaultSchema } from './recipes/queue/queue.js';
 import { Registry } from './recipes/registry/registry.js';
-import type { WorkDeps } from './recipes/runtime/worker.js';
-import type { WorkReports } from './recipes/runtime/work-reports.js';
+import type { WorkDeps } from './recipes/workers/worker.js';
+import type { WorkReports } from './recipes/reports/work-reports.js';
 
 /** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientDeps extends LeaseDeps {
@@ -172,16 +172,16 @@ export class Client implements AsyncDisposable {
     this.kv = new Kv(kvDeps);
     this.lease = new Leases(deps);
     this.#pool = new LeasePool(this.lease, deps, innerTimeoutMs(deps));
-    const ownedLocks = new OwnedLocks(deps);
+    const expiringLocks = new ExpiringLocks(deps);
     defineOwnedLocks(this, {
-      extend: (name, options) => ownedLocks.extend(this.#nameOf('mutex', name), options),
-      release: (name, options) => ownedLocks.release(this.#nameOf('mutex', name), options),
+      extend: (name, options) => expiringLocks.extend(this.#nameOf('mutex', name), options),
+      release: (name, options) => expiringLocks.release(this.#nameOf('mutex', name), options),
     });
     this.#grants = {
       ...deps,
       pool: this.#pool,
       order: new RequestOrder(deps.clock),
-      ownedLocks,
+      expiringLocks,
       cachedLocks: { count: 0 },
       backgroundReleases: new BackgroundReleases({ ...deps, tasks: this.#tasks }),
       crowds: new CrowdLimits(deps.clock),

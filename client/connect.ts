@@ -60,7 +60,7 @@ import { guardedLogger } from './lib/guarded-logger.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { clientRandom, randomId } from './lib/random.js';
 import { Admission } from './recipes/runtime/admission.js';
-import { hasFakeTimers, WorkReports } from './recipes/runtime/work-reports.js';
+import { hasFakeTimers, WorkReports } from './recipes/reports/work-reports.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import type { Transport } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';

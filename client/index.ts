@@ -91,7 +91,7 @@ export { connect, createAdmin, type InProcessServer } from './connect.js';
 export { createClient, type CreateClientOptions } from './create-client.js';
 export type { ErrorCode } from './core/error-code.js';
 export type { AcquireOptions } from './recipes/locks/acquire.js';
-export type { Barrier, EnterOptions, Presence } from './recipes/locks/barrier.js';
+export type { Barrier, EnterOptions, Presence } from './recipes/barriers/barrier.js';
 export type {
   CampaignOptions,
   Election,
@@ -99,22 +99,27 @@ export type {
   Leader,
   LeadOptions,
   Observation,
-} from './recipes/locks/election.js';
-export type { FullTerm, Term } from './recipes/locks/term.js';
+} from './recipes/elections/election.js';
+export type { FullTerm, Term } from './recipes/elections/term.js';
 export type { Grant, GrantState } from './recipes/locks/grant.js';
-export type { CallbackEvent, CallbackTrace, ContextWrapper, WorkerEvent } from './recipes/runtime/callback-trace.js';
+export type {
+  CallbackEvent,
+  CallbackTrace,
+  ContextWrapper,
+  WorkerEvent,
+} from './recipes/supervision/callback-trace.js';
 export type { GrantEvent, GrantKind, GrantTrace } from './recipes/locks/grant-trace.js';
 export type { Config, ConfigChange, ConfigOptions } from './recipes/data/config.js';
 export type { Counter } from './recipes/data/counter.js';
 export type { Ids, IdsOptions } from './recipes/data/ids.js';
-export type { Latch } from './recipes/locks/latch.js';
+export type { Latch } from './recipes/barriers/latch.js';
 export type { LiveView } from './recipes/data/live-view.js';
 export type { Mirror, MirrorChange, MirrorOptions } from './recipes/data/mirror.js';
 export type { OnceFunction, OnceOptions } from './recipes/data/once.js';
 export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/data/rate-limiter.js';
 export type { Transaction, TransactOptions } from './recipes/data/transact.js';
-export type { ExpiryOptions } from './recipes/locks/expiry-options.js';
-export type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/owned-locks.js';
+export type { ExpiryOptions } from './recipes/locks/expiring/expiry-options.js';
+export type { ExtendLockOptions, ReleaseLockOptions } from './recipes/locks/expiring/expiring-locks.js';
 export type { Mutex, MutexOptions } from './recipes/locks/mutex.js';
 export type { LockCallback, RunOptions, TryRunResult } from './recipes/locks/run-under.js';
 export type { RwLock } from './recipes/locks/rw-lock.js';
@@ -154,7 +159,7 @@ export type { Consistency, RequestKind } from './wire/request.js';
 export type { RequestOperation } from './wire/request-subject.js';
 export type { AddResult, AppendResult } from './wire/txn-wire.js';
 export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';
-export type { Assignment } from './recipes/sets/assignment.js';
+export type { Assignment } from './recipes/workers/assignment.js';
 export type {
   Feed,
   FeedBatch,
@@ -165,16 +170,16 @@ export type {
   FeedSink,
 } from './recipes/feed/feed.js';
 export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.js';
-export type { Partition, Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
+export type { Partition, Partitions, PartitionsOptions } from './recipes/sets/partitions.js';
 export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './recipes/queue/queue.js';
 export type { Job } from './recipes/queue/queue-attempt.js';
 export type { InstanceState } from '#common/recipes/registry.js';
 export type { RegisterOptions, Registration } from './recipes/registry/registration.js';
 export type { Instance, InstanceList, Registry } from './recipes/registry/registry.js';
-export type { WorkerOptions } from './recipes/runtime/worker.js';
+export type { WorkerOptions } from './recipes/workers/worker.js';
 export type { DisconnectOptions } from './core/disconnect-options.js';
 export type { OutageOptions } from './core/outage-options.js';
-export { extendLock, releaseLock } from './owned-lock.js';
+export { extendLock, releaseLock } from './expiring-lock-calls.js';
 export { workSet } from './work-set.js';
-export type { ItemStatus } from './recipes/work-sets/item-status.js';
-export type { WorkItem, WorkSet, WorkSetOptions, WorkSetRunOptions } from './recipes/work-sets/work-set.js';
+export type { ItemStatus } from './recipes/sets/item-status.js';
+export type { WorkItem, WorkSet, WorkSetOptions, WorkSetRunOptions } from './recipes/sets/work-set.js';

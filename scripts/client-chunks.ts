@@ -27,7 +27,7 @@ const DECORATOR_IMPORTS = [
 const CLIENT_FUNCTIONS = [
   'client/api/liveness.js',
   'client/api/readiness.js',
-  'client/owned-lock.js',
+  'client/expiring-lock-calls.js',
   'client/work-set.js',
 ];
 

@@ -1,9 +1,9 @@
 /** Notices when an instance checks a lock, by wrapping methods of the SDK. Production code thus pays nothing for it. */
 import { Lease } from '../../client/api/lease.js';
 import { CronRun } from '../../client/recipes/cron/run.js';
-import { Term } from '../../client/recipes/locks/term.js';
+import { Term } from '../../client/recipes/elections/term.js';
 import { Grant } from '../../client/recipes/locks/grant.js';
-import { Assignment } from '../../client/recipes/sets/assignment.js';
+import { Assignment } from '../../client/recipes/workers/assignment.js';
 import { currentInstance } from '../globals/instance.js';
 import { currentPlace, isCalledByQuorate } from './place.js';
 

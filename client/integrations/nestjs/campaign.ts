@@ -4,9 +4,9 @@ import { pause } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
-import type { Term } from '../../recipes/locks/term.js';
-import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
-import { isAbortError } from '../../recipes/runtime/stopping.js';
+import type { Term } from '../../recipes/elections/term.js';
+import { RestartBackoff } from '../../recipes/supervision/restart-backoff.js';
+import { isAbortError } from '../../recipes/supervision/stopping.js';
 import { stopWatching } from '../../recipes/supervision/supervise.js';
 import type { Job } from './find-jobs.js';
 

@@ -8,8 +8,8 @@ import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
 import { CRON_OPTIONS, type CronOptions } from '../../recipes/cron/spec.js';
-import type { LeadOptions } from '../../recipes/locks/election.js';
-import type { FullTerm } from '../../recipes/locks/term.js';
+import type { LeadOptions } from '../../recipes/elections/election.js';
+import type { FullTerm } from '../../recipes/elections/term.js';
 import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';
 

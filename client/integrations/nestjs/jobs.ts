@@ -4,7 +4,7 @@ import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
-import { stopReason } from '../../recipes/runtime/stopping.js';
+import { stopReason } from '../../recipes/supervision/stopping.js';
 import { campaign } from './campaign.js';
 import { findJobs, type Job } from './find-jobs.js';
 import { keepRunning } from './keep-running.js';

@@ -3,8 +3,8 @@ import { pause } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
-import { RestartBackoff } from '../../recipes/runtime/restart-backoff.js';
-import { isAbortError } from '../../recipes/runtime/stopping.js';
+import { RestartBackoff } from '../../recipes/supervision/restart-backoff.js';
+import { isAbortError } from '../../recipes/supervision/stopping.js';
 import type { Job } from './find-jobs.js';
 
 /** Calls the method until it returns, `signal` aborts or the client closes. Never rejects. */

@@ -9,7 +9,7 @@ import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { RunOptions } from '../../recipes/locks/run-under.js';
-import { checkStopTimeout } from '../../recipes/runtime/stopping.js';
+import { checkStopTimeout } from '../../recipes/supervision/stopping.js';
 import type { Grant } from '../../recipes/locks/grant.js';
 import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';

@@ -4,7 +4,7 @@
  */
 import type { Span } from '@opentelemetry/api';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
-import type { CallbackEvent, CallbackTrace, WorkerEvent } from '../../recipes/runtime/callback-trace.js';
+import type { CallbackEvent, CallbackTrace, WorkerEvent } from '../../recipes/supervision/callback-trace.js';
 import { endSpan, failSpan } from './conventions.js';
 import { type Instruments, subscribe } from './instruments.js';
 

@@ -11,8 +11,8 @@ import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/wait
 import { wrongType } from '../../core/argument-types.js';
 import { usableOptions } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
-import { runDetached } from '../runtime/callback-trace.js';
-import { reserveFrame } from '../runtime/nested-locks.js';
+import { runDetached } from '../supervision/callback-trace.js';
+import { reserveFrame } from '../supervision/nested-locks.js';
 import { commitWithRetries } from '../runtime/retry.js';
 import { hasLimit } from '../supervision/owned.js';
 import type { Logger } from '../../lib/logger.js';
@@ -25,7 +25,7 @@ import type { LocalOptions, Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
 import { type ClaimArgs, claimDelayMs } from './claim.js';
-import { stopReason } from '../runtime/stopping.js';
+import { stopReason } from '../supervision/stopping.js';
 
 /** The hooks that `node-cron` calls before and after each run. */
 export interface RunCoordinator {

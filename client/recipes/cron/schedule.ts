@@ -8,9 +8,9 @@ import { usableOptions } from '../../core/option-names.js';
 import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { callbackObservers } from '../../lib/callback-observer.js';
 import { randomId } from '../../lib/random.js';
-import { runDetached } from '../runtime/callback-trace.js';
+import { runDetached } from '../supervision/callback-trace.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
-import { ALARM_PAUSE_MS, isAlarm } from '../runtime/worker.js';
+import { ALARM_PAUSE_MS, isAlarm } from '../workers/worker.js';
 import { type Attempt, readScheduleState, type CurrentSpec, type Retry } from './schedule-state.js';
 import { Calendar } from './calendar.js';
 import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
@@ -25,8 +25,8 @@ import type { ParseRule } from './rule-parser.js';
 import type { CronJob, CronRun } from './run.js';
 import type { LocalOptions, Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
-import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
-import { stopReason } from '../runtime/stopping.js';
+import { enclosingTasks, type Task } from '../supervision/running-tasks.js';
+import { stopReason } from '../supervision/stopping.js';
 
 export interface ScheduleArgs {
   readonly deps: CronDeps;

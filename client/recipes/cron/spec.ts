@@ -11,7 +11,7 @@ import type { NamesOf } from '../../core/option-names.js';
 import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
-import { checkStopTimeout } from '../runtime/stopping.js';
+import { checkStopTimeout } from '../supervision/stopping.js';
 import type { Limits } from '../supervision/owned.js';
 import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';

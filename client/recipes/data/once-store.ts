@@ -3,7 +3,7 @@ import { cmp, get, type Ownership, put } from '../../api/txn.js';
 import type { Revision } from '../../core/ids.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
-import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
+import { checkedByCluster, recordFinished } from '../supervision/finished-work.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.js';
 

@@ -25,7 +25,7 @@ import type { AcquireHooks, AcquireOptions } from '../locks/acquire.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
-import { enclosingTasks } from '../runtime/running-tasks.js';
+import { enclosingTasks } from '../supervision/running-tasks.js';
 import { isLoss } from '../runtime/under-lease.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { throwWithTimeoutReason } from '../locks/timeout-reason.js';

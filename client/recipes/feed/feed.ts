@@ -12,7 +12,7 @@ import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { reportLateError } from '../runtime/late-errors.js';
+import { reportLateError } from '../supervision/late-errors.js';
 import type { Mutex } from '../locks/mutex.js';
 import {
   checkName,
@@ -22,17 +22,17 @@ import {
   type Worker,
   type WorkerOptions,
   type WorkDeps,
-} from '../runtime/worker.js';
+} from '../workers/worker.js';
 import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
 import { CursorCheck } from './cursor-check.js';
-import { checkedByCluster, recordFinished } from '../runtime/finished-work.js';
-import { withUnknownOutcome } from '../runtime/outcome.js';
+import { checkedByCluster, recordFinished } from '../supervision/finished-work.js';
+import { withUnknownOutcome } from '../supervision/outcome.js';
 import { commitWithRetries, isTransient } from '../runtime/retry.js';
-import type { Traced } from '../runtime/callback-trace.js';
+import type { Traced } from '../supervision/callback-trace.js';
 import { POLICIES } from '../../core/callback-fate.js';
 import { reportCaught } from '../../lib/callback-observer.js';
 import { ownedGrant } from '../locks/grant-ownership.js';
-import { RestartBackoff } from '../runtime/restart-backoff.js';
+import { RestartBackoff } from '../supervision/restart-backoff.js';
 import type { Limits, Owned, Startable } from '../supervision/owned.js';
 import { type StartedEnd, supervise, superviseWhenFree } from '../supervision/supervise.js';
 import { BatchSignals } from './batch-signals.js';

@@ -44,11 +44,11 @@ import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import type { EndLoop } from '../runtime/closing.js';
-import type { RunningTasks } from '../runtime/running-tasks.js';
+import type { EndLoop } from '../supervision/closing.js';
+import type { RunningTasks } from '../supervision/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
-import type { WorkReports } from '../runtime/work-reports.js';
+import type { WorkReports } from '../reports/work-reports.js';
 
 export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, LoggerDeps {
   readonly state: () => ClientState;

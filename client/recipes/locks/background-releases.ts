@@ -6,7 +6,7 @@ import { waitAtMost } from '../../calls/waiting.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { type Logger, warnEveryMinute } from '../../lib/logger.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import type { RunningTasks } from '../runtime/running-tasks.js';
+import type { RunningTasks } from '../supervision/running-tasks.js';
 import { release, releaseAbandoned, type ReleaseDeps } from './release.js';
 
 /** The most pending background releases of a client. Further calls wait for their release. */

@@ -9,7 +9,7 @@ import { onAbort } from '../../lib/on-abort.js';
 import { type AcquireResponse, grantRelease } from '../../wire/grant-wire.js';
 import type { Request } from '../../wire/request.js';
 import { ATTEMPT_MS, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
-import type { RunningTasks } from '../runtime/running-tasks.js';
+import type { RunningTasks } from '../supervision/running-tasks.js';
 import type { ReleaseDeps } from './release.js';
 
 interface EarlyDeps extends ReleaseDeps {

@@ -32,8 +32,8 @@ import { entryOf, type GrantValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease, whenConfirmed } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
-import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
-import { LazyAbortController } from '../runtime/stopping.js';
+import { asUnknown, withUnknownOutcome } from '../supervision/outcome.js';
+import { LazyAbortController } from '../supervision/stopping.js';
 
 /**
  * The state of a {@link Grant}, a held lock or semaphore permit.

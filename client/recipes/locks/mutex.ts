@@ -4,7 +4,7 @@ import { describeTimeouts, describeWaits } from '../../calls/timeout-errors.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
-import { trackNested } from '../runtime/nested-locks.js';
+import { trackNested } from '../supervision/nested-locks.js';
 import {
   ACQUIRE_OPTIONS,
   acquireGrant,
@@ -14,15 +14,21 @@ import {
   tryGrant,
   type GrantSpec,
 } from './acquire.js';
-import { ExpiringAcquire } from './acquire-expiring.js';
-import { attachGrant } from './attach.js';
-import { checkNoLeaseOptions, checkOwner, durationOf, type ExpiryOptions, isExpiring } from './expiry-options.js';
+import { ExpiringAcquire } from './expiring/acquire-expiring.js';
+import { attachGrant } from './expiring/attach.js';
+import {
+  checkNoLeaseOptions,
+  checkOwner,
+  durationOf,
+  type ExpiryOptions,
+  isExpiring,
+} from './expiring/expiry-options.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
 import { keysToRead } from './grant-values.js';
 import { CachedLock } from './cached-lock.js';
-import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
-import type { ExtendLockOptions } from './owned-locks.js';
+import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './self-waits.js';
+import type { ExtendLockOptions } from './expiring/expiring-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 import { LocalAcquireQueue } from './local-acquire-queue.js';
 import {

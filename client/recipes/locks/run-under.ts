@@ -10,11 +10,11 @@ import { ACQUIRE_OPTIONS, type AcquireOptions, type GrantDeps, STARTS_LATER } fr
 import type { BackgroundReleases } from './background-releases.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
-import { reportLateError } from '../runtime/late-errors.js';
+import { reportLateError } from '../supervision/late-errors.js';
 import { checkFunction } from '../runtime/arguments.js';
-import { asNotApplied, withUnknownOutcome } from '../runtime/outcome.js';
-import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
-import { checkStopTimeout } from '../runtime/stopping.js';
+import { asNotApplied, withUnknownOutcome } from '../supervision/outcome.js';
+import { enclosingTasks, type Task } from '../supervision/running-tasks.js';
+import { checkStopTimeout } from '../supervision/stopping.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { POLICIES } from '../../core/callback-fate.js';
 import type { Owned } from '../supervision/owned.js';

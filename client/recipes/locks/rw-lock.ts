@@ -1,8 +1,8 @@
 import { describeWaits } from '../../calls/timeout-errors.js';
 import { acquireGrant, type AcquireOptions } from './acquire.js';
-import { trackNested } from '../runtime/nested-locks.js';
+import { trackNested } from '../supervision/nested-locks.js';
 import type { Grant } from './grant.js';
-import { inCallOrder, type LockDeps, WAIT_HINT } from './own-locks.js';
+import { inCallOrder, type LockDeps, WAIT_HINT } from './self-waits.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 
 /**

@@ -9,7 +9,7 @@ import {
   tryGrant,
   type GrantSpec,
 } from './acquire.js';
-import { trackNested } from '../runtime/nested-locks.js';
+import { trackNested } from '../supervision/nested-locks.js';
 import type { Grant } from './grant.js';
 import {
   type LockCallback,

@@ -14,7 +14,7 @@ import { checkInteger, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { withRetries } from '../runtime/retry.js';
-import { keysOf, type LockDeps } from './own-locks.js';
+import { keysOf, type LockDeps } from './self-waits.js';
 import type { LockMode } from './web-lock-request.js';
 
 /** Options of `client.locks.query`. Without `name` or `prefix`, it selects all locks in the client's namespace. */

@@ -11,7 +11,7 @@ import { backoffDelayMs } from '../../core/backoff.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
-import { BATCH_OPS, lost, type Worker } from '../runtime/worker.js';
+import { BATCH_OPS, lost, type Worker } from '../workers/worker.js';
 import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
 import { QueueRotation } from './queue-rotation.js';
 import type { QueueStore } from './queue-store.js';

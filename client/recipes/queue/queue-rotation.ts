@@ -8,7 +8,7 @@ import { cmp, del, get, type Op, put } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause } from '../../calls/waiting.js';
 import type { RangeMirror } from '../runtime/range-mirror.js';
-import type { Worker } from '../runtime/worker.js';
+import type { Worker } from '../workers/worker.js';
 import { commitUnlessFull } from './queue-routing.js';
 
 /** The shortest time between two renames, which bounds their cost on a busy queue. */

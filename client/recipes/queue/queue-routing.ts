@@ -5,7 +5,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Random } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import type { Worker } from '../runtime/worker.js';
+import type { Worker } from '../workers/worker.js';
 import type { QueueStore } from './queue-store.js';
 
 /** The consumers that could take a job. */

@@ -8,7 +8,7 @@ import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.
 import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
-import type { WorkDeps } from '../runtime/worker.js';
+import type { WorkDeps } from '../workers/worker.js';
 
 /** A consumer's slot, and the attempt in it that ends. */
 interface Claim {

@@ -4,7 +4,7 @@ import { traceWork } from '../../api/tracing.js';
 import { cmp, type Condition, del } from '../../api/txn.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { BACK, FRONT, type QueueStore } from './queue-store.js';
-import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../runtime/worker.js';
+import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.js';
 
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
 const LOSSES_MAX = 10;

@@ -17,7 +17,7 @@ import type { AddResult } from '../../wire/txn-wire.js';
 import type { Job } from './queue-attempt.js';
 import { QueueConsumer } from './queue-consumer.js';
 import { BACK, FRONT, QueueStore } from './queue-store.js';
-import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../runtime/worker.js';
+import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withRetries } from '../runtime/retry.js';
 import { POLICIES } from '../../core/callback-fate.js';

@@ -4,7 +4,7 @@ import type { LeaseId } from '../../core/ids.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
-import type { FollowedRange, Worker } from '../runtime/worker.js';
+import type { FollowedRange, Worker } from '../workers/worker.js';
 import { parseHostAndPort } from './address.js';
 
 export interface DnsRecord {

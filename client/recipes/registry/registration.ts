@@ -17,7 +17,7 @@ import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-err
 import { randomId } from '../../lib/random.js';
 import { reportCaught } from '../../lib/callback-observer.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { checkName, runWorker, type Worker, type WorkDeps } from '../runtime/worker.js';
+import { checkName, runWorker, type Worker, type WorkDeps } from '../workers/worker.js';
 import { type DnsRecord, dnsRecordOf, dnsWrites, followDns, type KeyCopies, type Write } from './dns-record.js';
 import { checkFunction } from '../runtime/arguments.js';
 

@@ -13,7 +13,7 @@ import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { InstanceMirror, STALE_CHECK_MS } from './instance-mirror.js';
 import { type RegisterOptions, Registration } from './registration.js';
-import { checkName, type WorkDeps } from '../runtime/worker.js';
+import { checkName, type WorkDeps } from '../workers/worker.js';
 
 /** A registered instance of a service. */
 export interface Instance {

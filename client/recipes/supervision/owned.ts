@@ -2,10 +2,10 @@
 import type { Lease } from '../../api/lease.js';
 import type { OwnershipEvent } from '../../core/callback-fate.js';
 import type { Cause } from '../../core/work-fate.js';
-import type { Traced } from '../runtime/callback-trace.js';
-import type { NestedLock } from '../runtime/nested-locks.js';
-import type { RunningTasks, Task } from '../runtime/running-tasks.js';
-import type { CallbackReport, WorkReports } from '../runtime/work-reports.js';
+import type { Traced } from './callback-trace.js';
+import type { NestedLock } from './nested-locks.js';
+import type { RunningTasks, Task } from './running-tasks.js';
+import type { CallbackReport, WorkReports } from '../reports/work-reports.js';
 import type { RegistryDeps } from './unfinished-callbacks.js';
 
 export interface SupervisorDeps extends RegistryDeps {

@@ -13,11 +13,11 @@ import { type Cause, type ErrorFate, fateOf } from '../../core/work-fate.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { markSeen, observeReads, peekAborted, wasSeen } from '../../lib/seen-aborts.js';
-import { type CallbackTracer, traceCallback } from '../runtime/callback-trace.js';
-import { Deadline } from '../runtime/deadline.js';
-import { carriedCauses } from '../runtime/error-causes.js';
-import { NestedLocks } from '../runtime/nested-locks.js';
-import { markExpired } from '../runtime/running-tasks.js';
+import { type CallbackTracer, traceCallback } from './callback-trace.js';
+import { Deadline } from './deadline.js';
+import { carriedCauses } from './error-causes.js';
+import { NestedLocks } from './nested-locks.js';
+import { markExpired } from './running-tasks.js';
 import { outlastGrace } from '../runtime/under-lease.js';
 import { hasLimit, type Limits, type Owned, type Stall, type Startable } from './owned.js';
 

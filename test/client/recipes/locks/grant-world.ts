@@ -13,7 +13,7 @@ import { silentLogger } from '../../../../client/lib/logger.js';
 import { Grant, type GrantArgs } from '../../../../client/recipes/locks/grant.js';
 import { LockLeaseUse } from '../../../../client/recipes/locks/release.js';
 import { runUnder } from '../../../../client/recipes/locks/run-under.js';
-import { RunningTasks } from '../../../../client/recipes/runtime/running-tasks.js';
+import { RunningTasks } from '../../../../client/recipes/supervision/running-tasks.js';
 import type { Request } from '../../../../client/wire/request.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 

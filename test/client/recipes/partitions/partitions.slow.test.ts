@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, type Partition, type PartitionsOptions, put } from '../../../../client/index.js';
-import { sharesOf, sliceOf } from '../../../../client/recipes/sets/shares.js';
+import { sharesOf, sliceOf } from '../../../../client/recipes/sets/engine/shares.js';
 import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
 import { countCommands } from '../../fixture-internals.js';
 

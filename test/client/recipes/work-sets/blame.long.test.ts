@@ -1,7 +1,7 @@
 /** The promises of `table.ts` hold for other numbers of items and workers, other timeouts, and slower faults. */
 import { describe, expect, it } from 'vitest';
 import { isLive } from '../../../../client/index.js';
-import { HUNG_ITEMS_MAX } from '../../../../client/recipes/sets/hung-callbacks.js';
+import { HUNG_ITEMS_MAX } from '../../../../client/recipes/sets/engine/hung-callbacks.js';
 import { isNightly } from '../../../harness/seed.js';
 import { FAULTS, startFleet } from './fleet.js';
 import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, MINUTE, type Shape } from './table.js';

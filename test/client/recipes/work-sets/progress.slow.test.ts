@@ -1,9 +1,9 @@
 /** The workers of a set come to rest, with an owner for every item, after their views or their abilities have differed. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { Balancer } from '../../../../client/recipes/sets/balancer.js';
-import { SetBoard } from '../../../../client/recipes/sets/set-board.js';
-import { SetWriter } from '../../../../client/recipes/sets/set-writer.js';
+import { Balancer } from '../../../../client/recipes/sets/engine/balancer.js';
+import { SetBoard } from '../../../../client/recipes/sets/engine/set-board.js';
+import { SetWriter } from '../../../../client/recipes/sets/engine/set-writer.js';
 import { changeAlarm, countCommands } from '../../fixture-internals.js';
 import { startFleet } from './fleet.js';
 import { MINUTE } from './table.js';

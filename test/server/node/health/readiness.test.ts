@@ -44,7 +44,7 @@ it('a follower that cannot reach its leader is not ready, and ends the streams t
   expect([follower.kv.isReady, ended]).toEqual([false, { hasleader: 'NO_LEADER' }]);
 });
 
-it('a follower without the leader\'s view detects a one-way cut through the reads of its health check', async () => {
+it("a follower without the leader's view detects a one-way cut through the reads of its health check", async () => {
   const { cluster, clock, leader, follower, changes } = await observedCluster();
   cluster.network = ({ message }) => {
     if (message.kind === 'raft') Reflect.deleteProperty(message.message, 'view');

@@ -36,7 +36,7 @@ export const EXPIRING_LOCK_MUTANTS: readonly Mutant[] = [
     hazard: 'A holder passes assertHeld after its own extension has ended the lock.',
     replacements: [
       {
-        file: 'client/recipes/locks/owned-locks.ts',
+        file: 'client/recipes/locks/expiring/expiring-locks.ts',
         find: 'handle?.duration.extending(requested.validity);',
         replace: '',
       },

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.js';
 const SUPERVISE = 'client/recipes/supervision/supervise.ts';
 const FATE = 'client/core/callback-fate.ts';
 const UNFINISHED = 'client/recipes/supervision/unfinished-callbacks.ts';
-const NESTED = 'client/recipes/runtime/nested-locks.ts';
+const NESTED = 'client/recipes/supervision/nested-locks.ts';
 const LIVENESS_TEST = 'test/client/recipes/liveness.slow.test.ts';
 const LASTING_TEST = 'test/client/recipes/lasting-work.slow.test.ts';
 const NESTJS_TEST = 'test/client/integrations/frameworks/nestjs.slow.test.ts';
@@ -15,13 +15,13 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
     name: 'failed campaign counts as a failed term',
     hazard: 'After its first term, `lead` with `restart` ignores its timeout and every other error of a campaign.',
     test: { file: LASTING_TEST, title: 'the campaign after a failed term' },
-    replacements: [{ file: 'client/recipes/locks/election.ts', find: 'electedAt = undefined;', replace: '' }],
+    replacements: [{ file: 'client/recipes/elections/election.ts', find: 'electedAt = undefined;', replace: '' }],
   },
   {
     name: 'stopped leader restarts',
     hazard: 'The leader announces a new campaign, and hides that its callback still runs.',
     test: { file: LASTING_TEST, title: 'no restart after a stop' },
-    replacements: [{ file: 'client/recipes/locks/lead-restart.ts', find: 'true || isStopped)', replace: 'true)' }],
+    replacements: [{ file: 'client/recipes/elections/lead-restart.ts', find: 'true || isStopped)', replace: 'true)' }],
   },
   {
     name: 'time limit excuses only one outage',
@@ -29,7 +29,7 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
     test: { file: LASTING_TEST, title: 'does not count several outages' },
     replacements: [
       {
-        file: 'client/recipes/runtime/deadline.ts',
+        file: 'client/recipes/supervision/deadline.ts',
         find: '1 + lease.lapses - this.#lapsesAtStart',
         replace: '1',
       },
@@ -38,7 +38,10 @@ export const LASTING_WORK_MUTANTS: readonly Mutant[] = [
   {
     name: 'early return recorded as done',
     hazard: 'A job that leaves its loop on a stop is deleted unfinished.',
-    test: { file: 'test/client/recipes/supervision.slow.test.ts', title: 'is interrupted if it returns after' },
+    test: {
+      file: 'test/client/recipes/supervision/supervision.slow.test.ts',
+      title: 'is interrupted if it returns after',
+    },
     replacements: [{ file: FATE, find: "'interrupted' : 'done'", replace: "'done' : 'done'" }],
   },
   {

@@ -11,7 +11,7 @@ const AWAIT = 'client/recipes/locks/await-event.ts';
 const GRANT = 'client/recipes/locks/grant.ts';
 const RUN = 'client/recipes/locks/run-under.ts';
 const REVOKER = 'client/api/lease-revoker.ts';
-const TASKS = 'client/recipes/runtime/running-tasks.ts';
+const TASKS = 'client/recipes/supervision/running-tasks.ts';
 
 /** The fault hits a holder with a lock-delay, which then keeps working. */
 const DELAYED_WORK = { step: 'loss subscription', hasLockDelay: true, callback: 'stubborn' } as const;
@@ -227,7 +227,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     hazard: 'An election returns the result of a term that was taken away.',
     replacements: [
       {
-        file: 'client/recipes/locks/election.ts',
+        file: 'client/recipes/elections/election.ts',
         find: '= loss === undefined &&',
         replace: '= (loss === undefined || grant.wasRemoved) &&',
       },

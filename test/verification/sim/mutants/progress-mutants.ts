@@ -6,7 +6,7 @@ import type { Focus } from './focus.js';
 import type { FocusedMutant } from './mutant.js';
 
 const ATTEMPT = 'client/recipes/queue/queue-attempt.ts';
-const BALANCER = 'client/recipes/sets/balancer.ts';
+const BALANCER = 'client/recipes/sets/engine/balancer.ts';
 
 function seedsWith(isWanted: (seed: number) => boolean): Focus {
   return { from: WRONG_CLOCK_SEEDS.from, isNarrow: true, needs: ({ seed, voters }) => voters <= 3 && isWanted(seed) };
@@ -97,7 +97,9 @@ export const PROGRESS_MUTANTS: readonly FocusedMutant[] = [
     name: 'slow surge counts as a scale-up',
     focus: SURGE,
     hazard: 'The partitions of a replaced worker wait for that worker to return.',
-    replacements: [{ file: 'client/recipes/sets/expected-workers.ts', find: 'MAX = 600_000', replace: 'MAX = 0' }],
+    replacements: [
+      { file: 'client/recipes/sets/engine/expected-workers.ts', find: 'MAX = 600_000', replace: 'MAX = 0' },
+    ],
   },
   {
     name: 'rebalance delay never ends',

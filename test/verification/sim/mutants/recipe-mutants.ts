@@ -153,7 +153,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     test: { file: 'test/client/recipes/lasting-work.slow.test.ts', title: 'logs each error, and backs off' },
     hazard: 'Leaders whose database is down campaign in a tight loop.',
     replacements: [
-      { file: 'client/recipes/locks/lead-restart.ts', find: 'clock, ms, stop', replace: 'clock, 0, stop' },
+      { file: 'client/recipes/elections/lead-restart.ts', find: 'clock, ms, stop', replace: 'clock, 0, stop' },
     ],
   },
 ];

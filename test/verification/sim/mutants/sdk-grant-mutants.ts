@@ -9,7 +9,7 @@ const DEADLINE = 'client/core/lease-deadline.ts';
 const ACQUIRE = 'client/recipes/locks/acquire.ts';
 const GRANT = 'client/recipes/locks/grant.ts';
 const FATE = 'client/core/grant-fate.ts';
-const ELECTION = 'client/recipes/locks/election.ts';
+const ELECTION = 'client/recipes/elections/election.ts';
 const RUN_UNDER = 'client/recipes/locks/run-under.ts';
 const KEPT = 'client/recipes/locks/cached-lock.ts';
 

@@ -10,7 +10,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'partition held without its lease',
     focus: workWith('partitions', 'pause'),
     hazard: 'A paused worker still passes assertHeld when another worker has its partitions.',
-    replacements: [{ file: 'client/recipes/sets/assignment.ts', find: 'this.#lease.assertAlive();', replace: '' }],
+    replacements: [{ file: 'client/recipes/workers/assignment.ts', find: 'this.#lease.assertAlive();', replace: '' }],
   },
   {
     name: 'partition claimed without a comparison',
@@ -18,7 +18,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     hazard: 'A worker with an outdated view takes a partition from its owner.',
     replacements: [
       {
-        file: 'client/recipes/sets/set-writer.ts',
+        file: 'client/recipes/sets/engine/set-writer.ts',
         find: 'cmp(this.#ownerKey(id)).absent()',
         replace: 'cmp(this.#ownerKey(id)).version.lessThan(99)',
       },
@@ -29,7 +29,11 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     focus: workWith('partitions'),
     hazard: "A partition moves while the old owner's function is running.",
     replacements: [
-      { file: 'client/recipes/sets/owned-items.ts', find: 'spec.stopTimeout, run.running', replace: '1, run.running' },
+      {
+        file: 'client/recipes/sets/engine/owned-items.ts',
+        find: 'spec.stopTimeout, run.running',
+        replace: '1, run.running',
+      },
     ],
   },
   {
@@ -38,7 +42,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     hazard: 'Some partitions never get an owner.',
     replacements: [
       {
-        file: 'client/recipes/sets/shares.ts',
+        file: 'client/recipes/sets/engine/shares.ts',
         find: 'base + Number(larger.has(worker))',
         replace: 'base',
       },

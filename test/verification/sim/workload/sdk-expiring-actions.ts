@@ -1,5 +1,5 @@
 /** The actions of an SDK grant worker on expiring locks. They use the same mutexes as the renewed locks. */
-import { extendLock, releaseLock } from '../../../../client/owned-lock.js';
+import { extendLock, releaseLock } from '../../../../client/expiring-lock-calls.js';
 import { DURATIONS_MS } from '../plan/draw-expiring-locks.js';
 import { SHARED_OWNER } from '../world/workload-deps.js';
 import { chance, pick } from './draw.js';

@@ -1,5 +1,5 @@
 /** Election candidates and observers. Checks that one candidate's terms never overlap and observers never go back. */
-import type { Election } from '../../../../client/recipes/locks/election.js';
+import type { Election } from '../../../../client/recipes/elections/election.js';
 import { chance, pick } from './draw.js';
 import type { SdkGrantWorker } from './sdk-grant-worker.js';
 import { ELECTION } from './sdk-grant-actions.js';

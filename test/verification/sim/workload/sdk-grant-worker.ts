@@ -3,7 +3,7 @@ import type { Lease } from '../../../../client/api/lease.js';
 import { type Op, put, type Txn } from '../../../../client/api/txn.js';
 import { isQuorateError } from '../../../../client/core/quorate-error.js';
 import type { AcquireOptions } from '../../../../client/recipes/locks/acquire.js';
-import type { Term } from '../../../../client/recipes/locks/term.js';
+import type { Term } from '../../../../client/recipes/elections/term.js';
 import type { Grant } from '../../../../client/recipes/locks/grant.js';
 import type { Mutex } from '../../../../client/recipes/locks/mutex.js';
 import type { Random } from '../../../../server/lib/random.js';

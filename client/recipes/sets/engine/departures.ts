@@ -1,0 +1,99 @@
+/**
+ * Ends the reservation for a worker that stops while the workers return from an outage. That worker may have no key whose
+ * deletion the others could see, so it writes its lease IDs to the set's key `departed/LEASE` and removes the key at
+ * once. The waiting worker reads that write, and the owners of each item, from the history. After any failure,
+ * the reservation lasts its TTL.
+ */
+import { parseJsonObject } from '#common/recipes/fields.js';
+import { put } from '../../../api/txn.js';
+import type { Watch } from '../../../api/watch.js';
+import { type LeaseId, revision } from '../../../core/ids.js';
+import { messageOf } from '../../../core/quorate-error.js';
+import { leaseGrant, leaseRevoke, randomLeaseId } from '../../../wire/lease-wire.js';
+import type { WatchEvent } from '../../../wire/watch-wire.js';
+import type { RangeMirror } from '../../runtime/range-mirror.js';
+import type { WorkDeps, Worker } from '../../workers/worker.js';
+
+const DEPARTED = 'departed/';
+/** Beyond this many leases, further departures are ignored. */
+const DEPARTED_LEASES_MAX = 100_000;
+
+/** Gives up the items of `leases`, in the one round trip that the worker has to revoke its lease. */
+export function announceDeparture({ deps, lease }: Worker, prefix: string, leases: readonly LeaseId[]): void {
+  // etcd could apply the three writes in any order.
+  if (!deps.isExactlyOnce()) return;
+  // The lease removes the key even if the last write is lost.
+  const id = randomLeaseId(deps.random);
+  const write = put(`${prefix}${DEPARTED}${lease.id}`, JSON.stringify({ leases }), { lease: id });
+  const options = { timeout: Math.min(deps.timeoutMs, lease.ttlMs) };
+  Promise.all([
+    deps.caller.call(leaseGrant(lease.ttlMs, id), options),
+    deps.txn().then(write).commit(options),
+    deps.caller.call(leaseRevoke(id), options),
+  ]).catch((error: unknown) => logFailure(deps, error));
+}
+
+interface DeparturesSpec {
+  readonly prefix: string;
+  readonly ownerKeys: readonly string[];
+  /** A revision from before the outage. */
+  readonly after: number;
+  readonly onChange: () => void;
+}
+
+/** Follows the departures from a set, until `close` or the end of the worker's period. */
+export class Departures {
+  readonly #prefix: string;
+  /** The first and last lease of each owner key since `after`. A returning worker can reclaim an item of its successor. */
+  readonly #formerOwners: Map<string, { first?: LeaseId | undefined; last?: LeaseId | undefined }>;
+  readonly #departed = new Set<unknown>();
+  readonly #watch: Watch;
+  #revision: number;
+
+  constructor({ deps, signal }: Worker, { prefix, ownerKeys, after, onChange }: DeparturesSpec) {
+    this.#prefix = prefix;
+    this.#revision = after;
+    this.#formerOwners = new Map(ownerKeys.map((key) => [key, {}]));
+    this.#watch = deps.watch({ prefix }, { from: revision(after + 1), prevKv: true, signal });
+    this.#read(onChange).catch((error: unknown) => logFailure(deps, error));
+  }
+
+  /** Returns whether `copy` has free items, and only stopped workers have owned them. */
+  endsReservation(copy: RangeMirror): boolean {
+    const isBehind = [...copy.keys.values()].some(({ modRevision }) => modRevision > this.#revision);
+    const freeItems = [...this.#formerOwners].filter(([key]) => !copy.keys.has(key));
+    // An item without a known owner adds undefined, which is never among the departed leases.
+    const leases = freeItems.flatMap(([, { first, last }]) => [first, last]);
+    return !isBehind && leases.length > 0 && leases.every((lease) => this.#departed.has(lease));
+  }
+
+  close(): void {
+    this.#watch.close();
+  }
+
+  async #read(onChange: () => void): Promise<void> {
+    for await (const batch of this.#watch) {
+      if (batch.kind !== 'events') continue;
+      for (const event of batch.events) this.#record(event);
+      this.#revision = batch.revision;
+      onChange();
+    }
+  }
+
+  #record(event: WatchEvent): void {
+    const { key } = event.kind === 'put' ? event.kv : event;
+    const owners = this.#formerOwners.get(key);
+    if (owners !== undefined) {
+      owners.last = (event.kind === 'put' ? event.kv : event.prev)?.lease;
+      owners.first ??= owners.last;
+    }
+    if (event.kind !== 'put' || !key.startsWith(DEPARTED, this.#prefix.length)) return;
+    const { leases } = parseJsonObject(event.kv.text());
+    if (Array.isArray(leases) && this.#departed.size < DEPARTED_LEASES_MAX)
+      for (const lease of leases) this.#departed.add(lease);
+  }
+}
+
+function logFailure({ logger }: WorkDeps, error: unknown): void {
+  logger.debug(`the items of a stopped worker stay reserved: ${messageOf(error)}`);
+}

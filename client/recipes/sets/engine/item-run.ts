@@ -1,0 +1,247 @@
+/** One ownership of an item. It calls the application's function, and again after each error. */
+import { shortClientName } from '#common/client-name.js';
+import { type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
+import { OUTCOME_TEXT_LENGTH_MAX, SERIES_GAP_MS } from '#common/work-outcomes.js';
+import { pause } from '../../../calls/waiting.js';
+import type { LeaseId } from '../../../core/ids.js';
+import { messageOf } from '../../../core/quorate-error.js';
+import { type CallbackRun, runObserved } from '../../../lib/callback-observer.js';
+import type { Timer } from '../../../lib/clock.js';
+import { logLateError } from '../../supervision/late-errors.js';
+import { RESTART_DELAY_MS_MAX, jitteredDelayMs } from '../../supervision/restart-backoff.js';
+import type { CallbackReport } from '../../reports/work-reports.js';
+import type { Worker } from '../../workers/worker.js';
+import { Assignment } from '../../workers/assignment.js';
+import type { Blame } from './blame.js';
+import type { HungCallbacks } from './hung-callbacks.js';
+import type { ItemNames, ItemSource, SetSpec } from './item-source.js';
+import { faultMsOf, recoveryMsOf } from './recovery.js';
+import type { StoredFailure } from './set-board.js';
+import { ownerKey } from './set-keys.js';
+import { POLICIES } from '../../../core/callback-fate.js';
+import type { Startable } from '../../supervision/owned.js';
+import { type End, stopWatching, superviseWhenFree, type Thrown } from '../../supervision/supervise.js';
+
+export interface RunHost {
+  readonly worker: Worker;
+  readonly spec: SetSpec;
+  readonly source: ItemSource;
+  readonly blame: Blame;
+  readonly hung: HungCallbacks;
+  isWorker(lease: LeaseId): boolean;
+  /** Called when `failure` has changed, or the assignment has ended. */
+  onChange(id: string): void;
+}
+
+export class ItemRun {
+  readonly id: string;
+  /** The argument of the current run, or of the next one after an error. */
+  assignment: Assignment;
+  /** Resolves when the function has returned or stalled, or when it has ended after a stop. */
+  readonly running: Promise<void>;
+  /** Set from a failed run, also of an earlier owner, until the item has recovered. */
+  failure: ItemFailure | undefined;
+  /** The failed runs in a row under this ownership. */
+  failuresHere = 0;
+  /** True between a failed run and the next one. */
+  isWaiting = false;
+  readonly #host: RunHost;
+  readonly #names: ItemNames;
+  #startedAt = 0;
+  /** Whether the item was failing when its latest run started. */
+  #isRetry = false;
+  #excuses = 0;
+  #recovery: Timer | undefined;
+
+  constructor(host: RunHost, id: string, token: number, inherited: StoredFailure | undefined) {
+    this.id = id;
+    this.failure = inherited;
+    this.#host = host;
+    this.#names = host.spec.namesOf(id);
+    this.assignment = this.#assign(token);
+    this.running = this.#run(inherited);
+  }
+
+  /** Ends the ownership in this process. The worker then releases the item. */
+  end(reason: string): void {
+    this.assignment.end(reason);
+    this.#recovery?.cancel();
+    this.#host.onChange(this.id);
+  }
+
+  /** Forgets the failures, because the item works, has a new value, or is gone. */
+  recover(): void {
+    if (this.failure === undefined) return;
+    this.failure = undefined;
+    this.#host.blame.recovered(this.id);
+    this.#host.onChange(this.id);
+  }
+
+  get #mayStart(): boolean {
+    return !this.assignment.signal.aborted && !this.#host.worker.signal.aborted;
+  }
+
+  /** Describes the work in the log, and identifies it across leases. */
+  get #name(): string {
+    return `${this.#names.text} of ${this.#host.spec.label}`;
+  }
+
+  #assign(token: number): Assignment {
+    const { worker, spec } = this.#host;
+    const onGone = (): void => this.end(`the ${spec.noun} was released`);
+    return new Assignment(ownerKey(spec.prefix, this.id), token, worker, onGone);
+  }
+
+  async #run(inherited: StoredFailure | undefined): Promise<void> {
+    const { worker, source } = this.#host;
+    const { clock, logger } = worker.deps;
+    if (inherited !== undefined && inherited.backoffMs > 0)
+      await this.#wait(inherited.seenAt + Math.min(inherited.backoffMs, RESTART_DELAY_MS_MAX) - clock.now());
+    while (this.#mayStart) {
+      const prepared = source.prepare(this.id, this.assignment);
+      const body = typeof prepared === 'function' ? prepared : await prepared.catch((error) => this.#reject(error));
+      if (body === undefined) return;
+      if (this.failure?.kind === 'invalid') this.recover();
+      const end = await this.#runOnce(body);
+      if (end.fate === 'unstarted' || end.fate === 'stalled' || end.fate === 'overrun') return;
+      if (end.fate === 'done') return this.#returned();
+      if (end.fate === 'interrupted') return logLateError(logger, `the ended ${this.#name}`, end.error);
+      const delayMs = this.#threw(end);
+      worker.warn(`${this.#names.text} failed and starts again: ${messageOf(end.error)}`, end.error);
+      await this.#wait(delayMs);
+    }
+  }
+
+  /** Records that the value is invalid. No run follows on this worker until the value changes. */
+  #reject(error: unknown): undefined {
+    const { worker } = this.#host;
+    if (!this.#mayStart) return;
+    worker.warn(`${this.#names.text} does not start: ${messageOf(error)}`);
+    this.isWaiting = true;
+    this.#fail('invalid', error, 0);
+  }
+
+  #runOnce(body: () => unknown): Promise<End<void>> {
+    const { worker, spec, hung } = this.#host;
+    const { deps, lease } = worker;
+    const { assignment } = this;
+    let removeHung: (() => void) | undefined;
+    const owned: Startable = {
+      deps,
+      lease,
+      handle: assignment,
+      name: this.#name,
+      describe: () => this.#name,
+      identify: () => this.#stallReport(),
+      traced: () => ({ target: 'partition', ...this.#names.traced, handle: assignment }),
+      observe: (listener) => assignment.observe(listener),
+      mayStart: () => this.#mayStart,
+      canStall: () => !assignment.isEnded,
+      excuses: this.#excuses,
+      causeOf: () => (assignment.signal.aborted ? 'afterStop' : undefined),
+      forfeit: (detail) => this.end(detail),
+      onStall: ({ detail }) => {
+        worker.warn(`${this.#names.text} is released: ${detail}`);
+        removeHung = hung.add(this.id, this.#name);
+        this.#fail('stall', detail, deps.clock.now() - this.#startedAt);
+        this.end(detail);
+      },
+      abortSignals: () => this.#reassign(),
+      onLateError: (error) => logLateError(deps.logger, `the ended ${this.#name}`, error),
+    };
+    const limits = { stopTimeout: worker.stopTimeout, progressTimeout: spec.progressTimeout };
+    const stop = (): void => assignment.windDown('the worker is stopping');
+    return superviseWhenFree(owned, POLICIES[spec.noun], limits, () => {
+      this.#startedAt = deps.clock.now();
+      assignment.assertHeld();
+      return worker.call(() => this.#call(body).finally(() => removeHung?.()), { stop });
+    });
+  }
+
+  async #call(body: () => unknown): Promise<void> {
+    const { worker, spec } = this.#host;
+    const { clock, logger } = worker.deps;
+    const { assignment, failure } = this;
+    const describe = (): CallbackRun => ({ owner: spec.label, item: this.#names.text });
+    this.#isRetry = failure !== undefined;
+    if (failure !== undefined)
+      this.#recovery = clock.setTimer(() => this.recover(), recoveryMsOf(failure), { unref: true });
+    try {
+      await runObserved(logger, describe, body);
+      if (!assignment.signal.aborted) stopWatching(logger, assignment, `the function of ${this.#name}`);
+    } finally {
+      this.#recovery?.cancel();
+    }
+  }
+
+  /** The loops, connections and listeners of a failed run must not pile up beside the next runs. */
+  #reassign(): void {
+    if (!this.#mayStart) return;
+    const failed = this.assignment;
+    this.assignment = this.#assign(failed.token);
+    failed.windDown('the callback has failed');
+    failed.end('the callback has failed');
+  }
+
+  #returned(): void {
+    if (!this.#mayStart) return;
+    if (this.failuresHere > 0 || this.failure !== undefined) this.#report('returned', {});
+    this.recover();
+  }
+
+  /** Records an error, unless an outage has caused it or it is excused, and returns the delay before the next run. */
+  #threw({ fate, error, causes }: Thrown): number {
+    const { clock, random } = this.#host.worker.deps;
+    const durationMs = clock.now() - this.#startedAt;
+    const isExcused = fate === 'excused';
+    this.#excuses = durationMs < SERIES_GAP_MS ? this.#excuses + Number(isExcused) : 0;
+    if (isExcused || causes.includes('outage')) return jitteredDelayMs(1, durationMs, random);
+    const delayMs = this.#fail('error', error, durationMs).backoffMs;
+    this.#report('failed', { count: this.failuresHere, durationMs, delayMs, error });
+    return delayMs;
+  }
+
+  #fail(kind: ItemFailure['kind'], error: unknown, durationMs: number): ItemFailure {
+    const { worker, spec, blame } = this.#host;
+    const { lease, deps } = worker;
+    const { failures = 0, tried = [], longestMs = 0 } = this.failure ?? {};
+    const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
+    const ms = faultMsOf(durationMs, this.#isRetry, kind === 'stall' ? spec.progressTimeout : 0);
+    this.failuresHere = durationMs < SERIES_GAP_MS ? this.failuresHere + 1 : 1;
+    this.failure = {
+      kind,
+      failures: failures + 1,
+      error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
+      client: shortClientName(deps.instance),
+      tried: [...others, lease.id].slice(-TRIED_MAX),
+      backoffMs: kind === 'invalid' ? 0 : jitteredDelayMs(failures + 1, durationMs, deps.random),
+      // The first failed run may have worked for most of its duration.
+      longestMs: failures > 1 ? Math.max(longestMs, ms) : ms,
+    };
+    blame.failed(this.id, { failures: failures + 1, ms }, deps.clock.now());
+    this.#host.onChange(this.id);
+    return this.failure;
+  }
+
+  /** The next owner waits for the backoff. If no worker may run the item, it waits for a replacement worker instead. */
+  #stallReport(): CallbackReport {
+    const { policy, rebalanceDelay } = this.#host.spec;
+    return this.#outcome('stalled', { delayMs: policy.runsBesideStalled ? RESTART_DELAY_MS_MAX : rebalanceDelay });
+  }
+
+  #report(end: 'failed' | 'returned', fields: Partial<CallbackReport>): void {
+    this.#host.worker.deps.reports?.add(this.#outcome(end, fields));
+  }
+
+  #outcome(end: 'failed' | 'returned' | 'stalled', fields: Partial<CallbackReport>): CallbackReport {
+    const { noun, prefix } = this.#host.spec;
+    const { token } = this.assignment;
+    return { kind: `${noun}-${end}`, name: prefix.slice(0, -1), token, ...this.#names.reported, ...fields };
+  }
+
+  async #wait(ms: number): Promise<void> {
+    this.isWaiting = true;
+    await pause(this.#host.worker.deps.clock, Math.max(0, ms), this.assignment.signal).catch(() => undefined);
+    this.isWaiting = false;
+  }
+}

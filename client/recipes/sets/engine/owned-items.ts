@@ -1,0 +1,174 @@
+/** The items of one worker. It starts and ends their runs as the board changes, and lists the writes that they need. */
+import type { ItemFailure } from '#common/recipes/sets.js';
+import { waitAtMost } from '../../../calls/waiting.js';
+import { POLICIES } from '../../../core/callback-fate.js';
+import { messageOf } from '../../../core/quorate-error.js';
+import { BATCH_OPS } from '../../workers/worker.js';
+import { releaseEarly } from './early-release.js';
+import { ItemRun, type RunHost } from './item-run.js';
+import { Placement } from './placement.js';
+import type { SetBoard } from './set-board.js';
+
+/** An item tries another worker after this many errors in a row on one. */
+const ERRORS_PER_WORKER = 3;
+
+export class OwnedItems {
+  /** In the order of their claims. */
+  readonly runs = new Map<string, ItemRun>();
+  readonly #host: RunHost;
+  readonly #board: SetBoard;
+  /** The runs whose function has been signaled to return, or has ended without its key being released yet. */
+  readonly #leaving = new Set<ItemRun>();
+  /** The runs among `#leaving` that start again on this worker. */
+  readonly #restarting = new WeakSet<ItemRun>();
+  readonly #ended = new Set<ItemRun>();
+  /** The items whose stored failure may differ from what this worker knows. */
+  readonly #unstored = new Set<string>();
+
+  /** `onChange` is called when the worker has something to write. */
+  constructor(host: Omit<RunHost, 'onChange' | 'isWorker'>, board: SetBoard, onChange: () => void) {
+    this.#board = board;
+    this.#host = {
+      ...host,
+      isWorker: (lease) => board.workers.has(lease),
+      onChange: (id) => {
+        const run = this.runs.get(id);
+        if (run?.assignment.isEnded === true) for (const set of [this.#leaving, this.#ended]) set.add(run);
+        this.#unstored.add(id);
+        onChange();
+      },
+    };
+  }
+
+  /** Follows a change of an item on the board. Returns whether the worker has got the item. */
+  follow(id: string): boolean {
+    const { worker, spec } = this.#host;
+    const { owner, failure, exists } = this.#board.entry(id);
+    const known = this.runs.get(id);
+    if (known !== undefined && known.assignment.token !== owner?.modRevision) {
+      known.end(`the ${spec.noun} was released`);
+      for (const set of [this.#leaving, this.#ended]) set.delete(known);
+      this.runs.delete(id);
+    }
+    const isMine = owner !== undefined && owner.lease === worker.lease.id;
+    if (isMine || failure?.lease === worker.lease.id) this.#unstored.add(id);
+    if (!isMine || this.runs.has(id)) return false;
+    worker.deps.tokenMonitor.assigned(owner.modRevision);
+    const run = new ItemRun(this.#host, id, owner.modRevision, failure);
+    this.runs.set(id, run);
+    if (!exists) this.restart(id);
+    return true;
+  }
+
+  /** Stops an item whose value has changed, or that is gone. If it exists afterward, it starts again with a new token. */
+  restart(id: string): void {
+    const run = this.runs.get(id);
+    if (run === undefined) return;
+    run.recover();
+    if (this.#leaving.has(run)) return;
+    this.#restarting.add(run);
+    this.#handOver(run, this.#host.source.has(id) ? 'the value of the item has changed' : 'the item was deleted');
+  }
+
+  /** Hands over the newest healthy items beyond `keep`, except the pinned ones. */
+  keepOnly(keep: number, isPinned: (id: string) => boolean): void {
+    const board = this.#board;
+    const { worker, spec } = this.#host;
+    const counts = ({ id }: ItemRun): boolean => board.entry(id).exists && !board.entry(id).isFailing;
+    const staysOrMoves = [...this.#leaving].filter((run) => counts(run) && !this.#restarting.has(run));
+    const surplus = board.loadOf(worker.lease.id).healthy - staysOrMoves.length - keep;
+    if (surplus <= 0) return;
+    const isStaying = (run: ItemRun): boolean => !this.#leaving.has(run) || this.#restarting.has(run);
+    const staying = [...this.runs.values()].filter((run) => counts(run) && isStaying(run) && !isPinned(run.id));
+    for (const run of staying.slice(-surplus)) {
+      if (!this.#restarting.delete(run)) this.#handOver(run, `the ${spec.noun} is moving to another worker`);
+    }
+  }
+
+  /** Ends those of `ids` that wait for their next run, and should have it on another worker. Their failure must be stored. */
+  moveFailing(ids: Iterable<string>): void {
+    const board = this.#board;
+    const { worker, spec } = this.#host;
+    let placement: Placement | undefined;
+    for (const id of ids) {
+      const run = this.runs.get(id);
+      const { failure: stored } = board.entry(id);
+      if (run?.failure === undefined || stored === undefined || !run.isWaiting || this.#leaving.has(run)) continue;
+      const { failure, failuresHere } = run;
+      const errorsMax = failure.kind === 'invalid' || board.isSuspect(worker.lease.id) ? 1 : ERRORS_PER_WORKER;
+      if (failuresHere < errorsMax || stored.failures !== failure.failures) continue;
+      placement ??= new Placement(board);
+      if (placement.hasBetterWorker(worker.lease.id, failure)) run.end(`the ${spec.noun} is moving to another worker`);
+    }
+  }
+
+  /** Returns the next failures to store, with undefined for one to delete. */
+  unstoredFailures(): ReadonlyMap<string, ItemFailure | undefined> {
+    const writes = new Map<string, ItemFailure | undefined>();
+    for (const id of this.#unstored) {
+      if (writes.size === BATCH_OPS) break;
+      const { failure: stored, exists } = this.#board.entry(id);
+      const run = this.runs.get(id);
+      const known = run?.failure;
+      // The other workers remember an orphan for a while, unless they see its key again.
+      if (run !== undefined && stored?.isOrphan === true) writes.set(id, known ?? stored);
+      else if (run !== undefined && !isSameFailure(known, stored)) writes.set(id, known);
+      else if (run === undefined && !exists && stored !== undefined) writes.set(id, undefined);
+      else this.#unstored.delete(id);
+    }
+    return writes;
+  }
+
+  /**
+   * Returns the next ended runs whose keys must be deleted, or written again because the item restarts. With `awaitsFailures`,
+   * it omits those whose failure may not be stored yet.
+   */
+  ended(isRestart: boolean, awaitsFailures: boolean): readonly ItemRun[] {
+    const runs: ItemRun[] = [];
+    for (const run of this.#ended) {
+      if (awaitsFailures && this.#unstored.has(run.id)) continue;
+      const restarts = this.#restarting.has(run) && this.#board.entry(run.id).exists;
+      if (restarts === isRestart && runs.push(run) === BATCH_OPS) break;
+    }
+    return runs;
+  }
+
+  /** Stops all items, and waits for their functions. The revocation of the lease then releases the remaining ones. */
+  async stopAll(): Promise<void> {
+    const { worker, spec } = this.#host;
+    const runs = [...this.runs.values()];
+    for (const { assignment } of runs) assignment.windDown('the worker is stopping');
+    const drained = new AbortController();
+    if (spec.policy.releasesEarly && worker.stopSignal.aborted)
+      releaseEarly(worker, spec.prefix, runs, drained.signal).catch((error: unknown) => {
+        if (!drained.signal.aborted)
+          worker.warn(`its items move only when all have stopped: ${messageOf(error)}`, error);
+      });
+    await worker.drain(
+      this.#stopTimeout,
+      runs.map(({ running }) => running),
+    );
+    drained.abort();
+    for (const run of runs) run.end('the worker has stopped');
+  }
+
+  get #stopTimeout(): number {
+    const { worker, spec } = this.#host;
+    return worker.stopTimeout ?? POLICIES[spec.noun].stopTimeout;
+  }
+
+  #handOver(run: ItemRun, reason: string): void {
+    const { worker, spec } = this.#host;
+    const { deps, signal } = worker;
+    this.#leaving.add(run);
+    run.assignment.windDown(reason);
+    void waitAtMost(deps.clock, this.#stopTimeout, run.running, signal).then(() => {
+      // A stopping worker waits for all its functions itself.
+      if (!signal.aborted) run.end(`the ${spec.noun} was handed over`);
+    });
+  }
+}
+
+function isSameFailure(a: ItemFailure | undefined, b: ItemFailure | undefined): boolean {
+  return a?.failures === b?.failures && a?.error === b?.error;
+}
