@@ -1,6 +1,6 @@
 /** The test cluster: creates its members and clients, and applies faults to them. api.ts documents each method. */
 import { loadServices } from '../client/admin/services.js';
-import { checkBoolean, checkInteger, invalid } from '../client/core/numbers.js';
+import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, type NamesOf } from '../client/core/option-names.js';
 import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
 import { checkInstalledNodeCron } from '../client/recipes/cron/installed-node-cron.js';
@@ -115,7 +115,6 @@ export class VirtualCluster implements TestCluster {
     const { members = 3, seed = 1, startsAt = new Date(WALL_START), stallTimeout = STALL_MS } = options;
     checkInteger('members', members, 1, MEMBERS_MAX);
     checkInteger('seed', seed, 0);
-    checkBoolean('virtualGlobals', options.virtualGlobals);
     if (stallTimeout !== Infinity) checkInteger('stallTimeout', stallTimeout, 1, STALL_MS_MAX);
     if (!(startsAt?.getTime?.() >= 0)) throw invalid('startsAt must be a Date from 1970 on', startsAt);
     this.seed = seed;

@@ -1,5 +1,5 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
-import { checkBoolean, checkInteger, invalid } from '../client/core/numbers.js';
+import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, type NamesOf } from '../client/core/option-names.js';
 import type { ExploreOptions, ExploreReport, TestCluster } from './api.js';
 import { checkedSpan, TIME_LIMIT_MS } from './cluster.js';
@@ -105,8 +105,6 @@ function checkArguments(options: ExploreOptions, scenario: unknown): void {
   if (typeof scenario !== 'function') throw invalid('the scenario must be a function', scenario);
   const { faults = [], timeLimit = TIME_LIMIT_MS, replay } = options;
   checkedSpan('timeLimit', timeLimit);
-  for (const name of ['deploys', 'outages', 'callFailures', 'eventFaults', 'stepFaults', 'shrink'] as const)
-    checkBoolean(name, options[name]);
   if (!Array.isArray(faults) || !faults.every((kind) => FAULT_KINDS.includes(kind)))
     throw invalid(`faults must be a list of ${FAULT_KINDS.join(', ')}`, faults);
   if (replay !== undefined) checkReplay(replay);

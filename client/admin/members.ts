@@ -2,7 +2,7 @@ import { checkOptions } from '../core/option-names.js';
 import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
 import { formatId } from '#common/format.js';
 import { addressOf } from '#common/endpoints.js';
-import { checkBoolean, invalid } from '../core/numbers.js';
+import { invalid } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
 import { clusterService, maintenanceService } from './services.js';
@@ -64,7 +64,6 @@ export class Members {
   ): Promise<{ readonly member: Member; readonly members: readonly Member[] }> {
     checkOptions('admin.members.add', options, { ...ADMIN_CALL_OPTIONS, learner: true });
     const { learner: isLearner = false, ...call } = options;
-    checkBoolean('learner', isLearner);
     const request = { peerURLs: checkedUrls(peerUrls), isLearner };
     const result = await this.#rpc.write(await clusterService(), 'memberAdd', request, call);
     const { member } = result.response;

@@ -1,6 +1,5 @@
 /** The public side of the option `progressTimeout`. `recipes/supervision/supervise.ts` enforces the limit. */
 import { hasMethod, wrongType } from '../core/argument-types.js';
-import { invalid } from '../core/numbers.js';
 import { propertyOf } from '../core/quorate-error.js';
 
 /** The option of every call that runs a callback under a lock. */
@@ -42,10 +41,4 @@ export function reportProgress(handle: { assertHeld(): void } | { readonly grant
 /** Makes `reportProgress(handle)` call `listener` instead of any earlier listener. */
 export function onProgress(handle: object, listener: () => void): void {
   Object.defineProperty(handle, ON_PROGRESS, { value: listener, configurable: true });
-}
-
-/** Throws INVALID_ARGUMENT unless the option is absent or above 0. */
-export function checkProgressTimeout(ms: unknown): void {
-  if (ms === undefined || ms === null || (typeof ms === 'number' && ms > 0)) return;
-  throw invalid('progressTimeout must be above 0, in milliseconds', ms);
 }

@@ -1,4 +1,4 @@
-/** Validates numeric and boolean arguments at run time. Each check throws INVALID_ARGUMENT and names the value. */
+/** Validates numeric arguments at run time. Each check throws INVALID_ARGUMENT and names the value. */
 import { type ErrorFacts, invalidArgument, type QuorateError } from './quorate-error.js';
 
 export const UINT32_MAX = 2 ** 32 - 1;
@@ -14,11 +14,6 @@ export function checkInteger(name: string, value: unknown, min: number, max = Nu
   if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max) return;
   const range = max === Number.MAX_SAFE_INTEGER ? `from ${min}` : `from ${min} to ${max}`;
   throw invalid(`${name} must be a whole number ${range}`, value);
-}
-
-/** Checks an optional boolean. */
-export function checkBoolean(name: string, value: unknown = false): void {
-  if (typeof value !== 'boolean') throw invalid(`${name} must be true or false`, value);
 }
 
 /** Returns `now + timeout`. A timeout of 0 or less is valid, because callers pass their remaining time. */

@@ -16,7 +16,7 @@ export const CALL_OPTIONS = { signal: true, timeout: true } as const;
 
 /**
  * Throws INVALID_ARGUMENT unless `given` is undefined or an options object, whose fields are `known` and have the right
- * types. A field that is undefined counts as absent. The method checks the range of each value.
+ * types. A field that is undefined counts as absent. The method checks the range of most values.
  */
 export function checkOptions<Name extends OptionName>(method: string, given: unknown, known: KnownOptions<Name>): void {
   if (given === undefined) return;
@@ -75,7 +75,7 @@ function fieldProblem(method: string, name: string, value: unknown, known: objec
     return invalidArgument(`${method} has no option ${JSON.stringify(name)}: its options are ${names}`);
   }
   const { expected, accepts, isPrintable } = OPTION_TYPES[name as OptionName];
-  if (value === null || accepts(value)) return undefined;
+  if (accepts(value)) return undefined;
   const rule = `${name} must be ${expected}`;
   return isPrintable ? invalid(rule, value) : wrongType(rule, value);
 }

@@ -11,10 +11,15 @@ interface OptionType {
 
 const NUMBER: OptionType = {
   expected: 'a number',
-  accepts: (value) => typeof value === 'number' && !Number.isNaN(value),
+  accepts: (value) => value === null || (typeof value === 'number' && !Number.isNaN(value)),
   isPrintable: true,
 };
 const DURATION: OptionType = { ...NUMBER, expected: 'a number of milliseconds' };
+const TIME_LIMIT: OptionType = {
+  expected: 'above 0, in milliseconds',
+  accepts: (value) => value === null || (typeof value === 'number' && value > 0),
+  isPrintable: true,
+};
 const BOOLEAN: OptionType = {
   expected: 'true or false',
   accepts: (value) => typeof value === 'boolean',
@@ -22,7 +27,7 @@ const BOOLEAN: OptionType = {
 };
 const SIGNAL: OptionType = {
   expected: 'an AbortSignal, such as controller.signal',
-  accepts: (value) => hasMethod(value, 'addEventListener'),
+  accepts: (value) => value === null || hasMethod(value, 'addEventListener'),
   isPrintable: false,
 };
 /** Text, an object or a union, which the method checks itself. */
@@ -34,6 +39,8 @@ function typed<const Name extends string>(type: OptionType, names: readonly Name
 
 export const OPTION_TYPES = {
   signal: SIGNAL,
+  progressTimeout: TIME_LIMIT,
+  stopTimeout: { ...TIME_LIMIT, accepts: (value: unknown) => typeof value === 'number' && value >= 0 },
   ...typed(NUMBER, [
     'attempts',
     'batchSize',
@@ -71,14 +78,12 @@ export const OPTION_TYPES = {
     'lockDelay',
     'lockTtl',
     'outageGrace',
-    'progressTimeout',
     'rebalanceDelay',
     'schemaTimeout',
     'shutdownTimeout',
     'spread',
     'stallTimeout',
     'startWithin',
-    'stopTimeout',
     'timeLimit',
     'timeout',
     'ttl',
@@ -86,23 +91,31 @@ export const OPTION_TYPES = {
   ]),
   ...typed(BOOLEAN, [
     'allowFuture',
+    'callFailures',
     'connectInBackground',
     'countOnly',
+    'deploys',
     'eventFaults',
     'evictStale',
     'forceResign',
     'ifAvailable',
     'initial',
     'insecureSkipVerify',
+    'jobs',
     'keepLease',
     'keepValue',
     'keysOnly',
     'learner',
+    'outage',
+    'outages',
     'physical',
     'prevKv',
     'readyInOutage',
     'replace',
+    'replayCookies',
+    'required',
     'rerun',
+    'restart',
     'sharedBackoff',
     'shrink',
     'steal',
@@ -120,7 +133,6 @@ export const OPTION_TYPES = {
     'by',
     'ca',
     'caFile',
-    'callFailures',
     'cert',
     'certFile',
     'check',
@@ -133,7 +145,6 @@ export const OPTION_TYPES = {
     'dayFields',
     'default',
     'deploy',
-    'deploys',
     'dns',
     'endpoint',
     'endpoints',
@@ -151,7 +162,6 @@ export const OPTION_TYPES = {
     'inject',
     'invalid',
     'isolationLevel',
-    'jobs',
     'key',
     'keyFile',
     'keys',
@@ -166,8 +176,6 @@ export const OPTION_TYPES = {
     'name',
     'namespace',
     'order',
-    'outage',
-    'outages',
     'overlap',
     'owner',
     'password',
@@ -181,9 +189,6 @@ export const OPTION_TYPES = {
     'readiness',
     'releaseOnDisconnect',
     'replay',
-    'replayCookies',
-    'required',
-    'restart',
     'rule',
     'scope',
     'seeds',

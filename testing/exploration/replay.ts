@@ -1,5 +1,5 @@
 /** The `replay` option of `explore`: its validation, its plan, and its text in a failure message. */
-import { checkBoolean, checkInteger, invalid } from '../../client/core/numbers.js';
+import { checkInteger, invalid } from '../../client/core/numbers.js';
 import { checkOptions, type NamesOf } from '../../client/core/option-names.js';
 import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
 import { checkedSpan } from '../cluster.js';
@@ -88,7 +88,6 @@ function checkFault(fault: Fault): void {
   if (!FAULT_KINDS.includes(kind)) throw invalid(`a fault's kind must be one of ${FAULT_KINDS.join(', ')}`, kind);
   if (!Array.isArray(targets) || targets.length === 0 || targets.some((name) => typeof name !== 'string'))
     throw invalid("a fault's targets must be a list of names", targets);
-  checkBoolean("a fault's outage", outage);
   if (outage === true && kind !== 'crashMember' && kind !== 'partition')
     throw invalid('the kind of an outage must be crashMember or partition', kind);
   if (kind !== 'partition' && outage !== true && targets.length > 1)

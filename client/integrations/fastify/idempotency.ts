@@ -5,7 +5,7 @@ import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { checkTtl } from '../../core/durations.js';
-import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
+import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../../recipes/locks/grant.js';
@@ -102,10 +102,8 @@ function settingsFrom(options: IdempotencyOptions): Required<IdempotencyOptions>
   checkMs('timeout', timeout);
   const ttl = ttlOf(options) ?? TTL_MS;
   checkTtl('ttl', ttl);
-  checkBoolean('idempotency.required', required);
   if (typeof fingerprint !== 'function') throw invalid('idempotency.fingerprint must be a function', fingerprint);
   const { replayCookies = false } = options;
-  checkBoolean('idempotency.replayCookies', replayCookies);
   return { scope, required, ttl, timeout, fingerprint, replayCookies };
 }
 

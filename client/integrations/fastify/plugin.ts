@@ -4,7 +4,7 @@ import { isReady } from '../../api/readiness.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import type { Client } from '../../client.js';
 import { wrongType } from '../../core/argument-types.js';
-import { checkBoolean, invalid } from '../../core/numbers.js';
+import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
@@ -55,7 +55,6 @@ async function register(app: FastifyInstance, options: WithPasswordFile<FastifyQ
   if (readiness !== undefined && !(typeof readiness === 'string' && readiness.startsWith('/'))) {
     throw invalid("readiness must be a path such as '/ready'", readiness);
   }
-  checkBoolean('readyInOutage', readyInOutage);
   if (readyInOutage && readiness === undefined) throw invalidArgument('readyInOutage needs a readiness path');
   if (app.hasDecorator('quorate')) throw invalidArgument('fastifyQuorate is already registered');
   const { pluginTimeout = 0 } = app.initialConfig;

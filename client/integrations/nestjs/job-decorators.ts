@@ -1,5 +1,4 @@
 /** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
-import { checkProgressTimeout } from '../../api/progress.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkTtl } from '../../core/durations.js';
 import { invalid } from '../../core/numbers.js';
@@ -80,7 +79,6 @@ export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDe
   reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
-  checkProgressTimeout(options.progressTimeout);
   return marker({ decorator: '@LeaderOnly', name, options });
 }
 

@@ -5,7 +5,7 @@ import type { WithPasswordFile } from '../../api/connect-options.js';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import { Client } from '../../client.js';
 import { wrongType } from '../../core/argument-types.js';
-import { checkBoolean, checkMs, invalid } from '../../core/numbers.js';
+import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
@@ -127,7 +127,6 @@ class Connection implements OnApplicationShutdown {
     checkOptions('QuorateModule', options, MODULE_OPTIONS);
     const { shutdownTimeout, jobs = true, ...source } = options;
     if (shutdownTimeout !== undefined) checkMs('shutdownTimeout', shutdownTimeout);
-    checkBoolean('jobs', jobs);
     this.shutdownTimeoutMs = shutdownTimeout;
     this.runsJobs = jobs;
     this.logger = source.logger ?? nestLogger();

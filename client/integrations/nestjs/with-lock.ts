@@ -1,6 +1,5 @@
 import { Inject } from '@nestjs/common';
 import { CallContext } from '../../api/call-context.js';
-import { checkProgressTimeout } from '../../api/progress.js';
 import { Client } from '../../client.js';
 import { reconnectMsOf } from '../../core/disconnect-options.js';
 import { checkTtl } from '../../core/durations.js';
@@ -9,7 +8,6 @@ import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { RunOptions } from '../../recipes/locks/run-under.js';
-import { checkStopTimeout } from '../../recipes/supervision/stopping.js';
 import type { Grant } from '../../recipes/locks/grant.js';
 import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';
@@ -68,8 +66,6 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   reconnectMsOf(options);
   outageGraceOf(options);
   keysToRead(options.read);
-  checkStopTimeout(options.stopTimeout);
-  checkProgressTimeout(options.progressTimeout);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

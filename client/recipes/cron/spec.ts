@@ -1,5 +1,5 @@
 /** Validates the options of a schedule and fills in their defaults. */
-import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
+import type { ProgressOptions } from '../../api/progress.js';
 import { parseJsonObject } from '#common/recipes/fields.js';
 import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
@@ -11,7 +11,6 @@ import type { NamesOf } from '../../core/option-names.js';
 import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
-import { checkStopTimeout } from '../supervision/stopping.js';
 import type { Limits } from '../supervision/owned.js';
 import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';
@@ -137,9 +136,7 @@ export function localOptionsFrom(options: Pick<CronOptions, LocalOptionName>): L
   checkTtl('ttl', ttl);
   const jobTimeout = duration('jobTimeout', Infinity) ?? Infinity;
   const expectedMs = duration('expectedDuration', EXPECTED_MS_MAX);
-  checkProgressTimeout(options.progressTimeout);
   const limits = { jobTimeout, progressTimeout: options.progressTimeout ?? Infinity };
-  checkStopTimeout(options.stopTimeout);
   return {
     terms: { ttl, outageGraceMs: outageGraceOf(options) },
     stopTimeout: options.stopTimeout,

@@ -1,7 +1,7 @@
 /** Runs a function under a lock, and stores its result in a transaction that releases that lock. */
 import { assert } from '#common/assert.js';
 import { ownCopy } from '#common/own-copy.js';
-import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
+import type { ProgressOptions } from '../../api/progress.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
 import {
@@ -105,7 +105,6 @@ export async function runOnce<Result>(
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
   const { value: schema = anyValue<Result>(), lockTtl, signal, stopTimeout } = options;
   const { codec = orUndefined(options.value === undefined ? plainJson : json) } = options;
-  checkProgressTimeout(options.progressTimeout);
   checkSchema('value', schema);
   for (const method of ['encode', 'decode']) checkMethod('codec must be { encode, decode }', codec, method);
   const ttl = ttlOf(options);

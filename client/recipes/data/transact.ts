@@ -5,7 +5,7 @@ import { cmp, del, Op, put, type PutOptions, type Ownership } from '../../api/tx
 import type { CallOptions } from '../../calls/caller.js';
 import { type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
-import { checkBoolean, deadlineAfter, invalid } from '../../core/numbers.js';
+import { deadlineAfter, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { runCallback } from '../../calls/timeout-errors.js';
@@ -166,7 +166,6 @@ export async function transact<Result>(
   checkOptions('client.transact', options, TRANSACT_OPTIONS);
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const sharedBackoff = options.sharedBackoff ?? false;
-  checkBoolean('sharedBackoff', sharedBackoff);
   const { left, onRequired } = startDeadline(deps, options);
   const { clock } = deps;
   const turns = new Turns(deps, left, sharedBackoff);

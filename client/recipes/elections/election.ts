@@ -1,6 +1,6 @@
 import { createDeferred } from '#common/deferred.js';
 import { closableIterator } from '../../api/closable-iterator.js';
-import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
+import type { ProgressOptions } from '../../api/progress.js';
 import type { CallOptions } from '../../calls/caller.js';
 import type { ObserveStream } from '../../calls/stream/observe-stream.js';
 import { retryLoop } from '../../calls/retry-loop.js';
@@ -8,7 +8,7 @@ import { timeLeft } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { describeTimeouts, describeWaits } from '../../calls/timeout-errors.js';
 import { isLockLost } from '../../core/lock-loss.js';
-import { checkBoolean, invalid } from '../../core/numbers.js';
+import { invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import type { PlainOptions } from '../../core/plain-options.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
@@ -35,7 +35,6 @@ import {
 import type { Grant } from '../locks/grant.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../supervision/outcome.js';
-import { checkStopTimeout } from '../supervision/stopping.js';
 import { runDetached } from '../supervision/callback-trace.js';
 import { restartPolicy } from './lead-restart.js';
 import { startWhenHeld } from '../locks/run-under.js';
@@ -155,10 +154,6 @@ export class Election {
     this.#assertIdle();
     checkFunction('the callback of election.lead', body);
     checkOptions('election.lead', options, LEAD_OPTIONS);
-    checkStopTimeout(options.stopTimeout);
-    checkProgressTimeout(options.progressTimeout);
-    const { forceResign = false } = options;
-    checkBoolean('forceResign', forceResign);
     const { clock } = this.#deps;
     const untilRestart = restartPolicy(this.#deps, this.#name, options);
     let hasStarted = false;

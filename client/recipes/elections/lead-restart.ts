@@ -1,6 +1,5 @@
 /** The option `restart` of `election.lead`. */
 import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
-import { checkBoolean } from '../../core/numbers.js';
 import { messageOf } from '../../core/quorate-error.js';
 import { reportCaught } from '../../lib/callback-observer.js';
 import { RestartBackoff } from '../supervision/restart-backoff.js';
@@ -19,10 +18,9 @@ interface Failure {
 export function restartPolicy(
   deps: GrantDeps,
   name: Buffer,
-  { restart, signal }: { readonly restart?: unknown; readonly signal?: AbortSignal | undefined },
+  { restart, signal }: { readonly restart?: boolean | undefined; readonly signal?: AbortSignal | undefined },
 ): (failure: Failure) => Promise<void> {
   const { clock, logger, tasks } = deps;
-  checkBoolean('restart', restart);
   const backoff = new RestartBackoff();
   return async ({ error, ledMs, overrun }) => {
     const isStopped = signal?.aborted === true || tasks.stopSignal.aborted;

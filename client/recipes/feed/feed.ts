@@ -6,7 +6,7 @@ import type { Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
-import { checkBoolean, checkInteger, invalid } from '../../core/numbers.js';
+import { checkInteger, invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { assertNotLost } from '../../core/outage-options.js';
 import { invalidArgument, isQuorateError, messageOf } from '../../core/quorate-error.js';
@@ -173,7 +173,6 @@ export class Feed {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
     checkOptions('feed.consume', options, { ...WORKER_OPTIONS, batchSize: true, restart: true });
-    checkBoolean('restart', options.restart);
     if (options.batchSize !== undefined) checkInteger('batchSize', options.batchSize, 1);
     const label = `the feed ${JSON.stringify(this.#feed.name)}`;
     const { batchSize = Infinity, progressTimeout, stopTimeout, signal } = options;

@@ -1,8 +1,7 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
 import { whenHeld } from '../../api/when-held.js';
-import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
+import type { ProgressOptions } from '../../api/progress.js';
 import { originOf, withOrigin } from '../../core/error-origin.js';
-import { checkBoolean } from '../../core/numbers.js';
 import { checkOptions, type KnownOptions, type NamesOf } from '../../core/option-names.js';
 import type { OptionName } from '../../core/option-types.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -14,7 +13,6 @@ import { reportLateError } from '../supervision/late-errors.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { asNotApplied, withUnknownOutcome } from '../supervision/outcome.js';
 import { enclosingTasks, type Task } from '../supervision/running-tasks.js';
-import { checkStopTimeout } from '../supervision/stopping.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { POLICIES } from '../../core/callback-fate.js';
 import type { Owned } from '../supervision/owned.js';
@@ -170,16 +168,13 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
   }
 }
 
-/** Checks the arguments that only `run` has, and returns the other options. */
+/** Checks the callback, and returns the options without those that only `run` has. */
 function toAcquireOptions({ body, options }: RunCall<unknown>): AcquireOptions {
   checkFunction('the callback of a lock', body);
   const hasRunOptions =
     options.stopTimeout !== undefined || options.progressTimeout !== undefined || options.waitForRelease !== undefined;
   if (!hasRunOptions) return options;
-  const { stopTimeout, progressTimeout, waitForRelease, ...others } = options;
-  checkBoolean('waitForRelease', waitForRelease);
-  checkStopTimeout(stopTimeout);
-  checkProgressTimeout(progressTimeout);
+  const { stopTimeout: _stop, progressTimeout: _progress, waitForRelease: _wait, ...others } = options;
   return others;
 }
 

@@ -6,7 +6,7 @@ import { anyValue, checkSchema, type Codec, plainJson, TypedValues } from '../..
 import { isRecord } from '../../core/argument-types.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
-import { checkBoolean, checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
+import { checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
@@ -314,7 +314,6 @@ export class Queue<Input, Output = Input> {
     const { id = randomId(store.deps.random, 3), delay = 0, rerun = false } = options;
     if (options.id !== undefined) checkName('the ID of a job', id);
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
-    checkBoolean('rerun', rerun);
     if (rerun && (options.id === undefined || delay > 0))
       throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
     const payload = bufferFrom(await this.#values.encode(job));

@@ -4,7 +4,6 @@ import { PARTITIONS_MAX } from '#common/recipes/sets.js';
 import { checkInteger } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { checkFunction } from '../runtime/arguments.js';
-import { checkStopTimeout } from '../supervision/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.js';
 import type { Assignment } from '../workers/assignment.js';
 import type { ItemSource, SetSpec } from './engine/item-source.js';
@@ -46,7 +45,6 @@ export class Partitions {
     checkInteger('count', options?.count, 1, PARTITIONS_MAX);
     const { count, rebalanceDelay = 0, stopTimeout } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
-    checkStopTimeout(stopTimeout);
     this.#deps = deps;
     this.#settings = { name, count, rebalanceDelay, stopTimeout };
   }

@@ -13,7 +13,6 @@ import { invalidArgument } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { MIRROR_LIMITS } from '../data/mirror.js';
 import { checkFunction } from '../runtime/arguments.js';
-import { checkStopTimeout } from '../supervision/stopping.js';
 import { checkName, WORKER_OPTIONS, type WorkDeps, type WorkerOptions } from '../workers/worker.js';
 import type { Assignment } from '../workers/assignment.js';
 import type { SetSpec } from './engine/item-source.js';
@@ -94,7 +93,6 @@ export class WorkSet<Value> {
     checkPrefix(prefix, workSetPrefix(name));
     checkSchema('value', value);
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
-    checkStopTimeout(stopTimeout);
     checkInteger('maxKeys', maxKeys, 1);
     checkInteger('maxBytes', maxBytes, 1);
     const values = new TypedValues(value, codec);

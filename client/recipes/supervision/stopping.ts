@@ -1,15 +1,9 @@
-/** The signals, reasons and option checks of a graceful stop. */
-import { checkMs } from '../../core/numbers.js';
+/** The signals and reasons of a graceful stop. */
 import { QuorateError } from '../../core/quorate-error.js';
 
 /** Returns the reason for a `stopSignal`. Its outcome is `unknown`, because it interrupts a running callback. */
 export function stopReason(detail: string): QuorateError {
   return new QuorateError('CLOSED', { detail, outcome: 'unknown' });
-}
-
-/** Accepts undefined, 0, a positive duration and Infinity. */
-export function checkStopTimeout(stopTimeout: unknown): void {
-  if (stopTimeout !== undefined && stopTimeout !== 0) checkMs('stopTimeout', stopTimeout);
 }
 
 /** Returns whether `error` is how an API such as `fetch`, a timer or the client reports that `signal` aborted. */

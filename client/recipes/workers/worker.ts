@@ -1,7 +1,7 @@
 /** Runs the background part of a registration, partition worker, queue consumer or feed consumer on its own lease. */
 import { isName, NAME_BYTES_MAX } from '#common/recipes/fields.js';
 import type { Lease, Leases } from '../../api/lease.js';
-import { checkProgressTimeout, type ProgressOptions } from '../../api/progress.js';
+import type { ProgressOptions } from '../../api/progress.js';
 import type { Watch } from '../../api/watch.js';
 import type { Caller, CallOptions, ClientState } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -23,7 +23,7 @@ import { innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.js';
 import { isRolledBack } from './rollback-check.js';
 import { withUnknownOutcome } from '../supervision/outcome.js';
 import type { RunningTasks, Task } from '../supervision/running-tasks.js';
-import { checkStopTimeout, stopReason } from '../supervision/stopping.js';
+import { stopReason } from '../supervision/stopping.js';
 import { isLoss } from '../runtime/under-lease.js';
 import type { History } from '../../calls/history.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
@@ -222,8 +222,6 @@ export async function runWorker(
 ): Promise<void> {
   const { signal } = spec;
   const { ttl } = leaseTermsOf(spec);
-  checkStopTimeout(spec.stopTimeout);
-  checkProgressTimeout(spec.progressTimeout);
   deps.tasks.assertOpen();
   const stopping = new AbortController();
   const stop = (): void => stopping.abort(stopReason(`${spec.name} is stopping`));

@@ -114,7 +114,7 @@ describe.each(Object.entries(RECIPES))('progressTimeout of %s', (_name, recipe: 
     const { call } = start(recipe, a, async () => undefined, { progressTimeout: '20s' });
     call.catch((error: Error) => logged.push(error.message));
     await cluster.advance(2_000);
-    expect(logged).toEqual([expect.stringContaining('progressTimeout must be a number of milliseconds, not "20s"')]);
+    expect(logged).toEqual([expect.stringContaining('progressTimeout must be above 0, in milliseconds, not "20s"')]);
   });
 });
 

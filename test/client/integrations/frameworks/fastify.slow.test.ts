@@ -187,7 +187,7 @@ describe('the Fastify plugin', () => {
     [{ idempotency: {} }, 'idempotency.scope must be a function'],
     [{ idempotency: { scope: String, ttl: 600 } }, 'ttl must be at least 1000 ms'],
     [{ idempotency: { scope, ttl: -1 } }, 'ttl must be above 0'],
-    [{ idempotency: { scope, replayCookies: 1 } }, 'idempotency.replayCookies must be true or false'],
+    [{ idempotency: { scope, replayCookies: 1 } }, 'replayCookies must be true or false'],
     [{ rateLimit: { limit: 1, window: 100, hook: 'onSend' } }, "hook must be 'onRequest' or 'preHandler'"],
     [{ rateLimit: { max: 1 } }, 'rateLimit has no option "max"'],
     [{ rateLimit: { limit: 1, window: '1 minute' } }, 'window must be a number'],
