@@ -8,7 +8,7 @@ const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.me
 export function load(app) {
   app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
     for (const [subpath, conditions] of Object.entries(manifest.exports)) {
-      const fileName = conditions['quorate-source']?.replace(/^\.\/|(\/index)?\.ts$/g, '');
+      const fileName = conditions?.['quorate-source']?.replace(/^\.\/|(\/index)?\.ts$/g, '');
       const module = project.children.find(({ name }) => name === fileName);
       if (module !== undefined) module.name = manifest.name + subpath.slice(1);
     }

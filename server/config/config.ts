@@ -35,97 +35,123 @@ const VALIDATED: unique symbol = Symbol('validated');
 /** A member's validated configuration. It is opaque: build it with `createConfig`, and pass it to `startServer`. */
 export interface ServerConfig {
   readonly [VALIDATED]: true;
-}
 
-// Most fields mirror the flag of the same name. Lists are non-empty unless their comment says otherwise.
-/** @internal */
-export interface ServerConfig {
+  // Most fields mirror the flag of the same name. Lists are non-empty unless their comment says otherwise.
+  /** @internal */
   readonly name: string;
+  /** @internal */
   readonly dataDir: string;
+  /** @internal */
   readonly memberId: bigint;
+  /** @internal */
   readonly clusterId: bigint;
+  /** @internal */
   readonly listenClientUrls: readonly EndpointUrl[];
-  /** Additional URLs that serve the HTTP API, but not gRPC. May be empty. */
+  /** @internal Additional URLs that serve the HTTP API, but not gRPC. May be empty. */
   readonly listenClientHttpUrls?: readonly EndpointUrl[];
-  /** If empty, the member advertises its listen URLs with the ports that it actually bound. */
+  /** @internal If empty, the member advertises its listen URLs with the ports that it actually bound. */
   readonly advertiseClientUrls: readonly EndpointUrl[];
+  /** @internal */
   readonly advertiseClientDomain: string;
   /**
+   * @internal
    * The advertised client URLs without `advertiseClientDomain`, for a certificate that lacks the qualified name. Empty
    * unless `advertiseClientUrls` were derived from that domain.
    */
   readonly shortClientUrls: readonly EndpointUrl[];
-  /** Origins allowed to send CORS requests to the client port. May be empty; `*` allows all. */
+  /** @internal Origins allowed to send CORS requests to the client port. May be empty; `*` allows all. */
   readonly corsOrigins: readonly string[];
-  /** Additional host names accepted in the HTTP Host header. May be empty; `*` allows all. */
+  /** @internal Additional host names accepted in the HTTP Host header. May be empty; `*` allows all. */
   readonly hostWhitelist: readonly string[];
+  /** @internal */
   readonly listenPeerUrls: readonly EndpointUrl[];
-  /** Additional URLs that serve metrics and health probes. May be empty. */
+  /** @internal Additional URLs that serve metrics and health probes. May be empty. */
   readonly listenMetricsUrls: readonly EndpointUrl[];
+  /** @internal */
   readonly initialAdvertisePeerUrls: readonly EndpointUrl[];
-  /** The initial members, including this member, sorted by ID. */
+  /** @internal The initial members, including this member, sorted by ID. */
   readonly initialCluster: readonly InitialMember[];
-  /** The DNS domain whose SRV records list the initial members at bootstrap. If empty, `initialCluster` is used. */
+  /** @internal The DNS domain whose SRV records list the initial members at bootstrap. If empty, `initialCluster` is used. */
   readonly discoverySrv: string;
+  /** @internal */
   readonly discoverySrvName: string;
+  /** @internal */
   readonly initialClusterState: 'new' | 'existing';
   /**
+   * @internal
    * Set by `--peer-service`. With an empty data directory, the member adds itself to a running cluster and replaces any
    * former member of the same name.
    */
   readonly joinsByItself: boolean;
-  /** Whether the member leaves the cluster when a StatefulSet scale-down removes its pod. It rejoins on scale-up. */
+  /** @internal Whether the member leaves the cluster when a StatefulSet scale-down removes its pod. It rejoins on scale-up. */
   readonly leavesOnScaleDown: boolean;
-  /** Keeps revisions at 14 digits after a restore, and after a bootstrap with `joinsByItself` if all members set it. */
+  /** @internal Keeps revisions at 14 digits after a restore, and after a bootstrap with `joinsByItself` if all members set it. */
   readonly smallRevisions: boolean;
   /**
+   * @internal
    * Peer URLs of the StatefulSet pods numbered after the initial members. May be empty. An initial member checks them
    * before it bootstraps, because they may still run the cluster after all initial members lost their data.
    */
   readonly laterPeerUrls: readonly EndpointUrl[];
+  /** @internal */
   readonly forceNewCluster: boolean;
-  /** The ID of a provisional or stopped cluster that the operator has chosen to keep. */
+  /** @internal The ID of a provisional or stopped cluster that the operator has chosen to keep. */
   readonly confirmCluster?: bigint | undefined;
+  /** @internal */
   readonly initialClusterToken: string;
-  /** TLS settings of the client and metrics URLs. */
+  /** @internal TLS settings of the client and metrics URLs. */
   readonly clientTls: TlsSettings;
+  /** @internal */
   readonly peerTls: TlsSettings;
-  /** Validity of the self-signed certificates that `--auto-tls` and `--peer-auto-tls` generate. */
+  /** @internal Validity of the self-signed certificates that `--auto-tls` and `--peer-auto-tls` generate. */
   readonly selfSignedYears: number;
+  /** @internal */
   readonly heartbeatMs: number;
+  /** @internal */
   readonly electionTimeoutMs: number;
+  /** @internal */
   readonly snapshotCount: number;
+  /** @internal */
   readonly snapshotCatchupEntries: number;
+  /** @internal */
   readonly maxLearners: number;
-  /** Per client connection. 0 means the largest value, 16,384. */
+  /** @internal Per client connection. 0 means the largest value, 16,384. */
   readonly maxConcurrentStreams: number;
+  /** @internal */
   readonly maxRequestBytes: number;
+  /** @internal */
   readonly maxTxnOps: number;
+  /** @internal */
   readonly watchProgressIntervalMs: number;
-  /** Without this file or `readInitialRootPassword`, a new cluster starts with authentication disabled. */
+  /** @internal Without this file or `readInitialRootPassword`, a new cluster starts with authentication disabled. */
   readonly initialRootPasswordFile: string;
-  /** Set by ETCD_ROOT_PASSWORD or its _FILE form. It is a function, so that a printed configuration has no password. */
+  /** @internal Set by ETCD_ROOT_PASSWORD or its _FILE form. It is a function, so that a printed configuration has no password. */
   readonly readInitialRootPassword?: (() => string) | undefined;
+  /** @internal */
   readonly authToken: TokenKind;
-  /** Time after which an unused auth token of the `simple` (non-JWT) kind expires. */
+  /** @internal Time after which an unused auth token of the `simple` (non-JWT) kind expires. */
   readonly authTokenTtlMs: number;
+  /** @internal */
   readonly keptHistory: Retention;
-  /** Whether the oldest history is compacted before it would raise the NOSPACE alarm. */
+  /** @internal Whether the oldest history is compacted before it would raise the NOSPACE alarm. */
   readonly pressureCompaction: boolean;
-  /** 0 means no quota. */
+  /** @internal 0 means no quota. */
   readonly quotaBackendBytes: number;
-  /** `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
+  /** @internal `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
   readonly storageEngine: 'auto' | 'rocksdb' | 'classic-level';
-  /** The gRPC server that handles client and peer calls. `grpc-js` is `@grpc/grpc-js`. */
+  /** @internal The gRPC server that handles client and peer calls. `grpc-js` is `@grpc/grpc-js`. */
   readonly grpcServer: 'builtin' | 'grpc-js';
-  /** Whether the web console is served, and who may use its actions. */
+  /** @internal Whether the web console is served, and who may use its actions. */
   readonly console: 'auto' | 'off' | 'read-only' | 'on';
+  /** @internal */
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
-  /** Like `logLevel` and `logOutputs`, it applies to the `quorate` command. `startServer` takes a logger instead. */
+  /** @internal Like `logLevel` and `logOutputs`, it applies to the `quorate` command. `startServer` takes a logger instead. */
   readonly logFormat: 'auto' | 'json' | 'console';
-  /** `stderr`, `stdout` or file paths. Empty means `stderr`. */
+  /** @internal `stderr`, `stdout` or file paths. Empty means `stderr`. */
   readonly logOutputs: readonly string[];
+  /** @internal */
   readonly enableReflection: boolean;
+  /** @internal */
   readonly checkInvariants: boolean;
 }
 

@@ -33,7 +33,7 @@ export function openClientPort(
   { config, clusterId, transport, random, node, member }: NodeParts,
   { diagnosis, work, outcomes, gate, tokenSharing }: ClientPortParts,
 ): Promise<ClientServer> {
-  const { electionTimeoutMs: electionMs, console: mode = 'auto' } = config;
+  const { electionTimeoutMs: electionMs, console: mode } = config;
   const { leases, sessions, grants, auth } = createMemberServices({
     node,
     kv: member,

@@ -16,7 +16,7 @@ export function publishClientUrls(
   boundUrls: readonly string[],
   after: Promise<void> = Promise.resolve(),
 ): void {
-  const { advertiseClientDomain = '', shortClientUrls = [] } = config;
+  const { advertiseClientDomain, shortClientUrls } = config;
   if (advertiseClientDomain !== '' && shortClientUrls.length === 0)
     context.logger.warn('--advertise-client-domain is ignored, because --advertise-client-urls is set');
   let last: string | undefined;
@@ -34,7 +34,7 @@ export function publishClientUrls(
 
 function advertisedUrls(context: ProcessParts, config: ServerConfig, boundUrls: readonly string[]): readonly string[] {
   const certificates = context.certificates.client;
-  const { advertiseClientUrls, shortClientUrls = [], clientTls } = config;
+  const { advertiseClientUrls, shortClientUrls, clientTls } = config;
   const [first] = advertiseClientUrls;
   if (first === undefined) return boundUrls;
   const certificate = shortClientUrls.length > 0 && isSecure(first) ? certificates?.current.certificate : undefined;

@@ -9,7 +9,7 @@ import type { NodeParts, ProcessParts } from './parts.js';
 /** Returns undefined without an initial root password. Throws FatalError if the file has become unusable. */
 export function createInitialRoot({ clock, logger }: ProcessParts, parts: NodeParts): InitialRoot | undefined {
   const { config, node, clusterId } = parts;
-  const { initialRootPasswordFile: path = '', readInitialRootPassword } = config;
+  const { initialRootPasswordFile: path, readInitialRootPassword } = config;
   try {
     const password = path === '' ? undefined : readRootPassword(path);
     const read = password === undefined ? readInitialRootPassword : (): string => password;

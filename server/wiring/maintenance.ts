@@ -23,7 +23,7 @@ export async function maintenanceOf(
   const isOnDisk = config.dataDir !== ':memory:';
   const disk = isOnDisk ? () => spaceAt(config.dataDir) : undefined;
   const saved = isOnDisk ? await RevisionTimesFile.open(config.dataDir, clusterId, logger, clock) : undefined;
-  const { keptHistory, quotaBackendBytes: quotaBytes, pressureCompaction: hasPressureCompaction = true } = config;
+  const { keptHistory, quotaBackendBytes: quotaBytes, pressureCompaction: hasPressureCompaction } = config;
   const hasRetention = keptHistory.ms + keptHistory.revisions > 0;
   // An operator who sets a quota but no retention wants an alarm rather than a shorter history, as in etcd.
   const resources = RESOURCES.filter((resource) => resource !== 'quota' || hasRetention);
