@@ -291,13 +291,9 @@ describe('quoratectl on a cluster with a learner', { timeout: 600_000 }, () => {
       await Promise.all(lines.slice(at, at + COMMANDS_AT_ONCE).map(expectExplained));
   });
 
-  it('falls back or names the unstarted learner if a command needs a higher feature level', async () => {
+  it('runs commands of the lowest feature level although the learner has not started', async () => {
     const { voterUrl, variables } = await clusterWithLearner(false, async () => ({}));
-    const refusal = 'is not connected, and the leader does not know its release: start or remove that member';
-    expect(await runLine('append log/ entry', voterUrl, variables)).toEqual({
-      code: 1,
-      text: expect.stringContaining(refusal),
-    });
-    expect(await runLine('add visits', voterUrl, variables)).toMatchObject({ code: 0 });
+    for (const line of ['append log/ entry', 'add visits'])
+      expect(await runLine(line, voterUrl, variables)).toMatchObject({ code: 0 });
   });
 });

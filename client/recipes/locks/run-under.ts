@@ -195,8 +195,9 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
     if (options.waitForRelease === false) grant.releaseThrough(deps.backgroundReleases);
     if (end.fate === 'done' || end.fate === 'stalled') {
       const loss = await grant.finish(timeoutMs).catch((error: unknown) => fail(deps, owned, grant, error));
-      if (loss === undefined && end.fate === 'done') return end.result;
-      throw loss;
+      if (loss !== undefined) throw loss;
+      if (end.fate === 'stalled') throw end.error;
+      return end.result;
     }
     return fail(deps, owned, grant, end.error);
   });

@@ -29,7 +29,7 @@ async function start(old: readonly bigint[] = []) {
     extension,
     withdraw: async (name: string, id = 2n) =>
       (await cluster.run(grantsOf(id).release({ ...release(name), unlessExtended: true }))).released,
-    async restart(): Promise<void> {
+    restart: async (): Promise<void> => {
       await cluster.stopAll();
       await cluster.startAll();
       await cluster.untilLeader();

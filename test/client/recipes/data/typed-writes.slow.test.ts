@@ -63,7 +63,7 @@ describe('once', () => {
     [
       'the codec cannot encode',
       1n,
-      { codec: { encode: JSON.stringify, decode: (bytes) => JSON.parse(`${bytes}`) } as Codec },
+      { codec: { encode: JSON.stringify, decode: (bytes) => JSON.parse(Buffer.from(bytes).toString()) } as Codec },
     ],
   ])('runs once, and gives every caller the refusal "%s"', async (reason, result, options) => {
     const { cluster, client, other } = await startWithClients();

@@ -21,8 +21,12 @@ const kinds: Record<string, Run> = {
   mutex: (client, body, options) => client.mutex('m').run(body, options),
   multiLock: (client, body, options) => client.multiLock(['a', 'm']).run(body, options),
   rwLock: async (client, body, options) => {
-    await using lock = await client.rwLock('m').write(options);
-    return await body(lock);
+    const lock = await client.rwLock('m').write(options);
+    try {
+      return await body(lock);
+    } finally {
+      await lock.release();
+    }
   },
   semaphore: (client, body, options) => client.semaphore('m', { permits: 1 }).run(body, options),
   'client.locks': (client, body, options) => client.locks.request('m', options, body),

@@ -1,6 +1,6 @@
 /** Tests the SDK's locks, semaphores and elections against an in-process member. */
 import { getEventListeners } from 'node:events';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect, fence, get, put } from '../../../../client/index.js';
 import { type Clock, systemClock } from '../../../../client/lib/clock.js';
 import { type RunningServer, startServer } from '../../../../server/index.js';
@@ -106,7 +106,8 @@ describe('a mutex', () => {
 
   it('runs concurrent calls on one object in FIFO order with keepFor and waitForOwnLocks', async () => {
     const name = fresh();
-    await using own = await connect(server, { timeout: 60_000, waitForOwnLocks: true });
+    const own = await connect(server, { timeout: 60_000, waitForOwnLocks: true });
+    onTestFinished(() => own.close());
     const mutex = own.mutex(name, { keepFor: 60_000 });
     const before = await grants.changes();
     const order: number[] = [];

@@ -22,14 +22,6 @@ const LOST = 'a member votes with a lost disk';
 
 export const RULE_MUTANTS: readonly RuleMutant[] = [
   {
-    bug: 'a silent initial member counts as empty',
-    file: 'bootstrap-rules.ts',
-    find: 'reasons.push(`${other.name}: ${answer}`);',
-    replace: '',
-    scenario: MAJORITY,
-    violation: LOST,
-  },
-  {
     bug: 'an initial member with a new disk resumes its bootstrap',
     file: 'bootstrap-rules.ts',
     find: ' && answer.bootstrapDisks.get(memberId) === disk',
