@@ -33,7 +33,8 @@ import { POLICIES } from '../../core/callback-fate.js';
 import { reportCaught } from '../../lib/callback-observer.js';
 import { ownedGrant } from '../locks/grant-ownership.js';
 import { RestartBackoff } from '../supervision/restart-backoff.js';
-import type { Limits, Owned, Startable } from '../supervision/owned.js';
+import type { Limits, Owned } from '../supervision/owned.js';
+import type { Task } from '../supervision/running-tasks.js';
 import { type StartedEnd, supervise, superviseWhenFree } from '../supervision/supervise.js';
 import { BatchSignals } from './batch-signals.js';
 
@@ -281,12 +282,13 @@ class FeedConsumer {
   }
 
   /** Describes the consumer's lock to `supervise`. After a stall or a loss, the consumer waits for its callback. */
-  #owned(): Owned {
+  #owned(): Owned & { readonly task: Task } {
     const worker = this.#worker;
     const grant = this.#grant;
     const { label } = this.#feed;
     return {
       ...ownedGrant(worker.deps, grant),
+      task: { isRecorded: true },
       handle: this.#signals,
       progressHandle: grant,
       waitSignal: worker.signal,
@@ -341,7 +343,9 @@ class FeedConsumer {
     const { sinkName } = this.#feed;
     const sink = this.#destination;
     if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
-    const cursor = await this.#run(() => this.#call(() => sink.load({ name: sinkName, grant: this.#grant })));
+    const cursor = await this.#run((task) =>
+      this.#worker.call(() => sink.load({ name: sinkName, grant: this.#grant }), task),
+    );
     if (stored.pending !== undefined && cursor >= stored.pending) {
       this.#worker.warn(`a snapshot follows, because the sink stored revision ${cursor} without its batch.commit`);
       return 0;
@@ -440,9 +444,9 @@ class FeedConsumer {
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
     const hasCallback = isSink || given !== undefined;
     const traced = hasCallback ? (): Traced => ({ target: 'batch', name, handle: grant }) : undefined;
-    const call = (): Promise<unknown> | undefined => {
-      if (isSink) return this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
-      return given && this.#call(async () => destination(given));
+    const call = (task: Task): Promise<unknown> | undefined => {
+      if (isSink) return this.#worker.call(() => destination.store({ name: sinkName, grant }, cursor, given), task);
+      return given && this.#worker.call(async () => destination(given), task);
     };
     await this.#run(call, { traced, hasCommitted: () => accepted !== undefined });
     if (cursor > 0) {
@@ -453,8 +457,9 @@ class FeedConsumer {
     if (accepted === undefined) await this.#record(batch, []);
     else if (isSink) {
       const { ops, done } = accepted;
-      const record = (): Promise<void> => this.#call(() => done.then(() => this.#record(batch, ops)));
       const owned = { ...this.#owned(), hasCommitted: () => true };
+      const record = (): Promise<void> =>
+        this.#worker.call(() => done.then(() => this.#record(batch, ops)), owned.task);
       this.#resultOf(await supervise(owned, POLICIES.batch, { stopTimeout: this.#feed.limits.stopTimeout }, record));
     }
     this.#cursor = cursor;
@@ -463,7 +468,7 @@ class FeedConsumer {
   }
 
   async #run<Result>(
-    callback: () => Promise<Result> | Result,
+    callback: (task: Task) => Promise<Result> | Result,
     batch?: Pick<Owned, 'traced' | 'hasCommitted'>,
   ): Promise<Result> {
     const { signal } = this.#worker;
@@ -472,14 +477,10 @@ class FeedConsumer {
       assertNotLost(this.#grant);
       return true;
     };
-    const owned: Startable = { ...this.#owned(), ...batch, mayStart };
-    const end = await superviseWhenFree(owned, POLICIES.batch, this.#feed.limits, callback);
+    const owned = { ...this.#owned(), ...batch, mayStart };
+    const end = await superviseWhenFree(owned, POLICIES.batch, this.#feed.limits, () => callback(owned.task));
     if (end.fate === 'unstarted') throw signal.reason;
     return this.#resultOf(end);
-  }
-
-  #call<Result>(callback: () => Promise<Result>): Promise<Result> {
-    return this.#worker.call(callback, { isRecorded: true });
   }
 
   /** An error of the function or the sink ends `consume`, except for those that restart the consumer. */

@@ -154,18 +154,27 @@ class Supervision<Result> {
     try {
       result = await callback();
     } catch (error) {
+      this.#passOnSeenStop();
       return this.#threw(error, 'throw');
     }
     const { handle, hasCommitted } = this.#owned;
-    const hasSeenStop = this.#phase === 'stopping' && wasSeen(handle.stopSignal);
-    // If an enclosing task has passed its own `stopSignal`, that signal has ended this callback.
-    const { signal } = this.#limits;
-    if (hasSeenStop && signal !== undefined && peekAborted(signal)) markSeen(signal);
+    const hasSeenStop = this.#passOnSeenStop();
     const end = this.#on(hasSeenStop && hasCommitted?.(result) !== true ? 'earlyReturn' : 'return');
     if (end === 'interrupted') return this.#threw(handle.stopSignal.reason);
     if (end === 'stalled') return this.#withoutResult(end);
     this.#tracer?.returned();
     return end && { fate: 'done', result };
+  }
+
+  /** Returns whether the callback has seen its stop. If that also stops an enclosing callback, it counts for both. */
+  #passOnSeenStop(): boolean {
+    const { deps, handle, task } = this.#owned;
+    if (this.#phase !== 'stopping') return false;
+    if (!wasSeen(handle.stopSignal) && (task === undefined || !wasSeen(task))) return false;
+    const { signal } = this.#limits;
+    if (signal !== undefined && peekAborted(signal)) markSeen(signal);
+    if (deps.tasks.stopSignal.aborted) for (const enclosing of deps.tasks.callers()) markSeen(enclosing);
+    return true;
   }
 
   async #threw(error: unknown, event?: 'throw'): Promise<Thrown | undefined> {

@@ -125,7 +125,7 @@ export class Worker {
   /** Calls a callback of the application. `client.close` calls `task.stop` at once, before the worker reacts. */
   call<Result>(callback: () => Promise<Result> | Result, task: Task): Promise<Result> {
     this.#task.hasStartedCallback = true;
-    return this.deps.tasks.run({ ...task, parent: this.#task, keepsClientOpen: true }, callback);
+    return this.deps.tasks.run(Object.assign(task, { parent: this.#task, keepsClientOpen: true }), callback);
   }
 
   /** Waits for the callbacks of an ended period and for the writes of their results, but no longer than `ms` or the lease. */

@@ -1,4 +1,5 @@
 /** The rules of docs/concepts/recipe-contract.md for a callback that returns or throws. */
+import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { type Client, type FeedBatch, isLockLost, type Term } from '../../../../client/index.js';
 import { aborted, never, startWithClients } from '../../fixture.js';
@@ -28,6 +29,10 @@ const SEEING: Record<string, Body> = {
   'it has read aborted': async (signal, _, sleep) => {
     while (!signal.aborted) await sleep(100);
   },
+  'it has caught the error of throwIfAborted': (signal, _, sleep) =>
+    sleep(3_000)
+      .then(() => signal.throwIfAborted())
+      .catch(noop),
   'the signal has ended its watch': async (signal, client) => {
     for await (const _ of client.watch('k', { signal }));
   },
@@ -44,6 +49,7 @@ const SEEING: Record<string, Body> = {
 };
 const FINISHING: Record<string, Body> = {
   'it has ignored the stop': (_, _client, sleep) => sleep(3_000),
+  'it has printed the signal': (signal, _, sleep) => sleep(3_000).then(() => inspect(signal)),
   'it has read aborted only before the stop': async (signal, _, sleep) => signal.aborted || sleep(3_000),
   'its call with the signal has ended before the stop': (signal, client, sleep) =>
     client.kv.get('k', { signal }).then(() => sleep(3_000)),
@@ -69,6 +75,21 @@ describe.each(['queue', 'feed', 'cron', 'once'] as const)('a stopped callback of
     await cluster.advance(6_000);
     return cluster.advanceUntil(IS_DONE[kind](other));
   }
+
+  it.each([
+    ['returned', noop],
+    ['thrown', (signal: AbortSignal) => signal.throwIfAborted()],
+  ])('is interrupted if the callback of its lock has seen the close, and has %s', async (_, end) => {
+    const body: Body = (_signal, client, sleep) =>
+      client
+        .mutex('m')
+        .run(async ({ stopSignal }) => {
+          while (!stopSignal.aborted) await sleep(100);
+          end(stopSignal);
+        })
+        .catch(noop);
+    expect(await isDoneAfter(body, 'close')).toBe(false);
+  });
 
   describe.each(['close', 'signal'] as const)('by %s', (stop) => {
     it.each(Object.entries(SEEING))('is interrupted if it returns after %s', async (_, body) => {
