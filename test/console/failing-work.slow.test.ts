@@ -87,7 +87,8 @@ describe.runIf(requirePeer('quorate')).each(Object.entries(RECIPES))('%s', (code
     let runs = 0;
     const isTerm = code === 'election-failing';
     start(app, () => ((runs += 1) <= 3 ? fail() : isTerm && clock.setTimer(() => void app.close(), 1)));
-    await watch(9);
+    // The three backoffs of a partition have jitter, and take up to 10.5 s.
+    await watch(isTerm ? 9 : 12);
     expect([runs, await problem()]).toEqual([4, undefined]);
   });
 

@@ -550,8 +550,8 @@ describe('a misconfigured NestJS job', () => {
 });
 
 describe('the NestJS decorator @WithLock', () => {
-  it('accepts null for waitForRelease', () => {
-    expect(WithLock('a', { waitForRelease: null as never })).toBeTypeOf('function');
+  it('refuses null for waitForRelease when it is applied, and not at the first call', () => {
+    expect(() => WithLock('a', { waitForRelease: null as never })).toThrow('waitForRelease must be true or false');
   });
 
   @Injectable()

@@ -216,8 +216,8 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       {
         file: RUN,
-        find: 'if (loss === undefined &&',
-        replace: 'if ((loss === undefined || grant.wasRemoved) &&',
+        find: 'if (loss !== undefined) throw loss;',
+        replace: 'if (loss !== undefined && !grant.wasRemoved) throw loss;',
       },
     ],
   },

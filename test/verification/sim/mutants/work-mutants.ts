@@ -31,7 +31,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/sets/engine/owned-items.ts',
-        find: 'spec.stopTimeout, run.running',
+        find: 'this.#stopTimeout, run.running',
         replace: '1, run.running',
       },
     ],

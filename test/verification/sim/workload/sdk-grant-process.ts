@@ -1,5 +1,6 @@
 /** One simulated process that acquires grants through the SDK, and the checks that its workers share. */
 import type { Client } from '../../../../client/client.js';
+import { isLockLost } from '../../../../client/core/lock-loss.js';
 import { isQuorateError } from '../../../../client/core/quorate-error.js';
 import type { HeldGrant, Holding, SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
@@ -154,6 +155,8 @@ export class SdkGrantProcess {
     const { deps, findings, tally } = this.args;
     const { clock } = this.process;
     grant.signal.addEventListener('abort', () => {
+      // The end of a leader's callback aborts the signal of a term that is still held.
+      if ('resign' in grant && !isLockLost(grant.signal.reason)) return;
       deps.trace(`${who} learns that token ${grant.token} is lost`);
       tally.add('sdk grants lost');
       const end = deps.held.endOf(grant.attempt);
