@@ -160,7 +160,7 @@ const expected: Record<string, () => number[]> = {
   'Address and metadata of an instance': () => [constant('recipes/registry', 'RECORD_BYTES_MAX', 'common')],
   'Partitions per name': () => [constant('recipes/sets', 'PARTITIONS_MAX', 'common')],
   'Items of a work set': () => [MIRROR_LIMITS.maxKeys, MIRROR_LIMITS.maxBytes],
-  'Prefix or address of a work set': () => [constant('recipes/work-sets/work-set', 'TEXT_BYTES_MAX', 'client')],
+  'Prefix or address of a work set': () => [constant('recipes/sets/work-set', 'TEXT_BYTES_MAX', 'client')],
   'Hung callbacks per worker of a work set': () => [
     constant('recipes/sets/hung-callbacks', 'HUNG_ITEMS_MAX', 'client'),
   ],

@@ -77,9 +77,9 @@ it('the conflicts of slow functions cause no shared backoff', async () => {
   expect(attempts).toBeGreaterThan(60);
 });
 
-it('transact rejects a sharedBackoff that is neither a boolean nor null', async () => {
+it('transact rejects a sharedBackoff that is no boolean', async () => {
   const { client } = await startWithClients();
   const call = client.transact(() => expect.unreachable(), { sharedBackoff: 'yes' as never });
   await expect(call).rejects.toThrow(/INVALID_ARGUMENT.*sharedBackoff.*yes/);
-  expect(await client.transact(() => 1, { sharedBackoff: null as never })).toBe(1);
+  await expect(client.transact(() => 1, { sharedBackoff: null as never })).rejects.toThrow('true or false, not null');
 });
