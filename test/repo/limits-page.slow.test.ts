@@ -162,7 +162,7 @@ const expected: Record<string, () => number[]> = {
   'Items of a work set': () => [MIRROR_LIMITS.maxKeys, MIRROR_LIMITS.maxBytes],
   'Prefix or address of a work set': () => [constant('recipes/sets/work-set', 'TEXT_BYTES_MAX', 'client')],
   'Hung callbacks per worker of a work set': () => [
-    constant('recipes/sets/hung-callbacks', 'HUNG_ITEMS_MAX', 'client'),
+    constant('recipes/sets/engine/hung-callbacks', 'HUNG_ITEMS_MAX', 'client'),
   ],
   'Size of a job': () => [constant('recipes/queue', 'PAYLOAD_BYTES_MAX', 'common')],
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
