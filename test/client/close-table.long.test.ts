@@ -37,12 +37,15 @@ describe.each(['a trace', 'no trace', 'OpenTelemetry'])('client.close in a real 
     const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { timeout: 50_000, killSignal: 9 });
     const isAwaited = place === 'the callback';
     const isCutOff = isAwaited && ending === 'exit';
+    // Without a trace, the callback loses its work at the timeout.
+    const isGivenBack = isAwaited && trace === 'no trace';
+    const isUnfinished = isCutOff || isGivenBack;
     // Such a callback may still return, and the client must then record its result.
-    const staysOpen = isAwaited && KEEP_OPEN.includes(kind);
+    const staysOpen = isAwaited && !isGivenBack && KEEP_OPEN.includes(kind);
     const closed = `closed with ${staysOpen ? 'leases' : 'no lease'}\n`;
     expect(stdout).toBe(isAwaited ? closed + (isCutOff ? '' : 'returned\n') : `returned\n${closed}`);
-    if (!isAwaited || isCutOff) expect(stderr).not.toContain('rejected with GRANT_LOST');
-    expect(stderr.includes('has reached its timeout')).toBe(isAwaited && trace === 'no trace');
+    if (!isAwaited || (isCutOff && !isGivenBack)) expect(stderr).not.toContain('rejected with GRANT_LOST');
+    expect(stderr.includes('has reached its timeout')).toBe(isGivenBack);
 
     const client = await connect(endpoint, { namespace });
     onTestFinished(() => client.close());
@@ -51,9 +54,9 @@ describe.each(['a trace', 'no trace', 'OpenTelemetry'])('client.close in a real 
     expect(await client.locks.query()).toMatchObject({ held: [] });
     await client.election('x').lead(() => undefined, { timeout: 10_000 });
     // After an exit inside its function, the lock of `once` remains until its lease expires.
-    if (kind !== 'once' || !isCutOff)
-      expect(await client.once('x', () => 'again')).toBe(kind === 'once' ? undefined : 'again');
+    if (kind !== 'once' || !isCutOff || isGivenBack)
+      expect(await client.once('x', () => 'again')).toBe(kind === 'once' && !isUnfinished ? undefined : 'again');
     const { ready, active, dead } = await client.queue('x', { value: numberSchema }).stats();
-    expect([ready + active, dead]).toEqual([kind === 'job' && isCutOff ? 1 : 0, 0]);
+    expect([ready + active, dead]).toEqual([kind === 'job' && isUnfinished ? 1 : 0, 0]);
   });
 });

@@ -52,9 +52,10 @@ const PLACES: Record<string, () => unknown> = {
 if (place === 'an outer handler') listen();
 await client.kv.put('presence', '', { lease: await client.lease.grant(options) });
 await KINDS[kind]?.(async ({ stopSignal }) => {
+  // A task that reads `aborted` would count as interrupted.
+  const stopped = once(stopSignal, 'abort');
   await PLACES[place]?.();
-  if (!stopSignal.aborted) await once(stopSignal, 'abort');
-  // Without a trace, only an immediate return shows that the callback has awaited `close`.
-  if (trace !== 'no trace' || place !== 'the callback') await sleep(100);
+  await stopped;
+  await sleep(100);
   console.log('returned');
 }).catch((error: { code: string }) => console.error(`rejected with ${error.code}`));

@@ -45,7 +45,7 @@ module.exports = ({ sdk, trackCalls, knex, drizzle }) => {
 
   return [
     {
-      // Graceful shutdown, queue. A job that returns is acknowledged, even if it has stopped early.
+      // Graceful shutdown, queue. The client cannot observe a listener, so it acknowledges a job that has stopped early.
       name: 'a half-sent newsletter that is acknowledged at shutdown',
       failure: 'recipients were skipped',
       async scenario(cluster, isFixed) {
@@ -61,9 +61,11 @@ module.exports = ({ sdk, trackCalls, knex, drizzle }) => {
         });
         start(cluster, ['a', 'b'], async (client) => {
           const sendIssue = async (job) => {
+            let isStopped = false;
+            job.stopSignal.addEventListener('abort', () => (isStopped = true));
             for (const recipient of range(5)) {
               if (isFixed) job.stopSignal.throwIfAborted();
-              else if (job.stopSignal.aborted && !job.signal.aborted) break;
+              else if (isStopped && !job.signal.aborted) break;
               await mailer.send(`${job.value}/${recipient}`);
               await sleep(200);
             }
