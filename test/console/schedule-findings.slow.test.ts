@@ -53,7 +53,8 @@ describe.runIf(requirePeer('quorate'))('run-hung', () => {
     const { client, codesEvery } = await start();
     await (await client('app')).cron('sync', { ...everyMinute, rule: '*/5 * * * *' }, hang);
     expect(await codesEvery(59 * MINUTE, 1)).toEqual(['']);
-    expect(await codesEvery(7 * MINUTE, 1)).toEqual(['long-hold,run-hung']);
+    // The run's lock is also held for long, which is reported only at moments when a later run waits for it.
+    expect(await codesEvery(7 * MINUTE, 1)).toEqual([expect.stringMatching(/^(long-hold,)?run-hung$/)]);
   });
 
   it('begins after three times the expectedDuration for a first run', async () => {
