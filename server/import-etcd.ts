@@ -40,7 +40,8 @@ For a cluster, import the same file on every member. Without --initial-cluster o
   --key FILE          key of the client certificate (PEM). Default: ETCDCTL_KEY
   --user NAME[:PASS]  a user with the role root. Default: ETCDCTL_USER
   --password PASS     the user's password. Default: ETCDCTL_PASSWORD
-  --wait-for-majority serve only after a majority of the members has agreed on the imported cluster. Recommended
+  --wait-for-majority=false
+                      let this member serve alone. By default, it serves only after a majority has agreed on the imported cluster
 
 All other flags are those of a restore, such as --data-dir and --name. See quorate restore --help.
 `;

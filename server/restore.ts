@@ -21,8 +21,9 @@ FILE may be compressed with gzip, and may be a pipe, or - for stdin.
                       member runs on the data directory or a peer accepts connections
   --skip-hash-check   accept a file without a checksum, such as a copy of etcd's member/snap/db
   --small-revisions   continue at a revision of at most 14 digits, for Lua clients. It still grows with the time of the restore
-  --wait-for-majority serve only after a majority of --initial-cluster has agreed on the restored cluster. Recommended: without it, a
-                      restored member may serve alone while the other members still hold the old cluster
+  --wait-for-majority=false
+                      let this member serve alone. Its writes are lost if the other members return with the old cluster.
+                      By default, it serves only after a majority of --initial-cluster has agreed on the restored cluster
 
 All other flags, variables and the config file are the server's: --data-dir, --name, --initial-cluster and so on. See quorate --help.
 Certificate and password files are not read, and need not exist.

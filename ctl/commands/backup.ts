@@ -8,10 +8,13 @@ import { doneView } from '../output/view.js';
 import type { Command } from './command.js';
 import { serverCommand } from './server-command.js';
 
-export const save: Command = async ({ args, output, cluster, host, signal }) => {
+export const save: Command = async ({ args, opts, output, cluster, host, signal }) => {
   const [path = ''] = args;
   const { admin, target } = await cluster();
-  const { endpoint, warning } = await chooseBackupSource(admin, target.memberTimeoutMs);
+  const { endpoint, warning } = await chooseBackupSource(admin, {
+    timeout: target.memberTimeoutMs,
+    allowsStale: opts.has('allow-stale'),
+  });
   const backup = admin.maintenance.backup({ endpoint });
   const facts = { ...(await saveBackup(backup, path, host, signal)), revision: backup.revision };
   if (warning !== undefined) output.note(oneLine(warning));

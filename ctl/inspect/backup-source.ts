@@ -2,6 +2,7 @@
 import type { Admin, MemberStatus } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { formatDuration } from '../core/duration.js';
+import { Failure, toFailure } from '../core/failure.js';
 
 export interface BackupSource {
   readonly endpoint: string;
@@ -9,17 +10,27 @@ export interface BackupSource {
   readonly warning?: string;
 }
 
+interface SourceOptions {
+  /** Applies to each request to a single member. */
+  readonly timeout: number;
+  readonly allowsStale: boolean;
+}
+
 const PROBE = { key: Buffer.from('health'), countOnly: true };
 
 /**
  * Returns an endpoint that has served a linearizable read, and so has every write acknowledged before this call.
- * Without one, returns the voter that has applied the most. `timeout` applies to each request to a single member.
+ * Without one, it throws Failure, or with `allowsStale` returns the voter that has applied the most.
  */
-export async function chooseBackupSource(admin: Admin, timeout: number): Promise<BackupSource> {
+export async function chooseBackupSource(admin: Admin, { timeout, allowsStale }: SourceOptions): Promise<BackupSource> {
+  let denial: Failure | undefined;
   const readFromAny = (members: readonly MemberStatus[]): Promise<BackupSource | undefined> =>
     Promise.any(
       members.map(({ endpoint }) => admin.rpc.read(KVDefinition, 'range', PROBE, { endpoint, timeout })),
-    ).catch(() => undefined);
+    ).catch(({ errors }: AggregateError) => {
+      denial = errors.map(toFailure).find(({ exit }) => exit === 'denied');
+      return undefined;
+    });
   const first = await admin.maintenance.status();
   if (first.leader !== undefined && (await readFromAny([first])) !== undefined) return first;
   const results = await Promise.allSettled(
@@ -31,13 +42,20 @@ export async function chooseBackupSource(admin: Admin, timeout: number): Promise
     .toSorted((a, b) => Number(a.isLearner) - Number(b.isLearner) || b.raftAppliedIndex - a.raftAppliedIndex);
   const { endpoint } = members[0] ?? first;
   // During an election, these reads wait for the new leader.
-  return (await readFromAny(members)) ?? { endpoint, warning: await staleWarning(admin, endpoint, timeout) };
+  const current = await readFromAny(members);
+  if (current !== undefined) return current;
+  // A denied read is no evidence of a lost quorum.
+  if (denial !== undefined && !allowsStale) throw denial;
+  const problem = await describeLostQuorum(admin, endpoint, timeout);
+  if (allowsStale) return { endpoint, warning: `the backup may be stale: ${problem}` };
+  throw new Failure('unavailable', `no backup was saved: ${problem}`, {
+    hint: 'run `quoratectl doctor` to find the cause, or use --allow-stale with another file to save data that may lack writes',
+  });
 }
 
-/** The backup job of the Helm chart searches this text for "may be stale". */
-async function staleWarning(admin: Admin, endpoint: string, timeout: number): Promise<string> {
+async function describeLostQuorum(admin: Admin, endpoint: string, timeout: number): Promise<string> {
   const report = await admin.diagnosis.inspect({ endpoint, timeout }).catch(() => undefined);
-  const warning = `the backup may be stale: no quorum confirmed the state of ${endpoint}`;
-  if (report === undefined || report.leader !== undefined) return warning;
-  return `${warning}, which has had no leader for at least ${formatDuration(report.leaderSilenceMs)}`;
+  const problem = `no quorum confirmed the state of ${endpoint}`;
+  if (report === undefined || report.leader !== undefined) return problem;
+  return `${problem}, which has had no leader for at least ${formatDuration(report.leaderSilenceMs)}`;
 }

@@ -175,7 +175,10 @@ export const backupCommands: readonly CommandSpec[] = [
     args: 'FILE',
     summary: 'save a backup in the snapshot format of etcd',
     details: `FILE \`-\` writes the backup to stdout and the summary to stderr. Pipes work too. A FILE that ends in
-.gz is compressed with gzip.`,
+.gz is compressed with gzip.
+
+Without a quorum, the command exits with code 4 and leaves FILE unchanged.`,
+    options: [{ name: 'allow-stale', summary: 'without a quorum, save the state of a member, which may lack writes' }],
     load: async () => (await import('../commands/backup.js')).save,
   },
   {

@@ -13,18 +13,18 @@ const PENDING_BYTES_MAX = IDENTITY_BYTES_MAX / 4;
 export interface PendingJob {
   readonly config: ServerConfig;
   readonly bumpRevision: number | undefined;
-  /** Set by `--wait-for-majority`. */
-  readonly waitsForMajority?: boolean;
+  /** False after `--wait-for-majority=false`. */
+  readonly waitsForMajority: boolean;
   /** Set by `quorate import-etcd`. */
   readonly isImport?: boolean;
 }
 
 export function pendingRestoreOf(job: PendingJob, backup: BoltReader): PendingRestore {
-  const { config, bumpRevision, waitsForMajority = false, isImport = false } = job;
+  const { config, bumpRevision, waitsForMajority, isImport = false } = job;
   const { initialCluster, joinsByItself, initialAdvertisePeerUrls } = config;
   // Members that were each restored without --initial-cluster get one restore ID, so that they form one cluster.
   const names = initialCluster.length === 1 ? [] : initialCluster.map(({ name }) => name).sort();
-  const defaultWait = joinsByItself || names.length === 0 ? 'none' : 'earlier';
+  const lesserWait = joinsByItself || names.length === 0 ? 'none' : 'earlier';
   const pending: PendingRestore = {
     name: config.name,
     peerUrls: initialAdvertisePeerUrls.map(({ url }) => url),
@@ -33,7 +33,7 @@ export function pendingRestoreOf(job: PendingJob, backup: BoltReader): PendingRe
       JSON.stringify([bumpRevision ?? (config.smallRevisions === true ? 'small' : null), names]),
     ),
     others: initialCluster.filter(({ name }) => name !== config.name).map(({ name, peerUrls }) => ({ name, peerUrls })),
-    waitsFor: waitsForMajority ? 'majority' : defaultWait,
+    waitsFor: waitsForMajority ? 'majority' : lesserWait,
     isImport,
   };
   const bytes = Buffer.byteLength(JSON.stringify(pending, undefined, 2));
@@ -57,13 +57,13 @@ function computeRestoreId(backup: BoltReader, options: string): string {
 export function pendingSummary({ name, others, restoreId, waitsFor }: PendingRestore): readonly string[] {
   if (others.length === 0)
     return waitsFor === 'majority'
-      ? [`"${name}" waits for a majority of the members that the flags of its first start name`]
+      ? [`if the flags of its first start name other members, "${name}" waits for a majority of the members`]
       : [];
   const names = JSON.stringify([name, ...others.map((other) => other.name)].sort());
   return [
     waitsFor === 'majority'
       ? `"${name}" serves once a majority of ${names} runs with this backup, or all others run with empty data directories`
-      : `warning: without --wait-for-majority, "${name}" may serve alone. Its cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster`,
+      : `warning: with --wait-for-majority=false, "${name}" may serve alone. Its cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster`,
     `the cluster ID and revision above differ between members until they start. Only this ID must be equal on all members that restore: ${restoreId}`,
   ];
 }

@@ -52,7 +52,7 @@ export function readRestoreArgs(line: CommandLine<keyof typeof RESTORE_FLAGS>): 
     file: line.file,
     isChecked: !line.isOn('skip-hash-check'),
     replaces: line.isOn('replace'),
-    waitsForMajority: line.isOn('wait-for-majority'),
+    waitsForMajority: line.get('wait-for-majority') === undefined || line.isOn('wait-for-majority'),
     bumpRevision: bump === undefined ? undefined : parseBump(bump),
     others: line.others,
   };

@@ -76,8 +76,9 @@ async function beginRestore({
   const stored = await readIdentity(identityFile);
   if (stored !== undefined && stored.phase !== 'restoring') {
     // `--replace` is no remedy for a pending restore: it refuses to run while a peer runs or waits.
+    const { pendingRestore: pending } = stored;
     const message =
-      stored.pendingRestore === undefined || stored.pendingRestore.waitsFor === 'none'
+      pending === undefined || pending.others.length === 0 || pending.waitsFor === 'none'
         ? `the data directory belongs to member ${hexId(stored.memberId)}: use an empty directory, or --replace`
         : 'the data directory holds an earlier restore that has never served: stop the member and empty the directory';
     throw new DataDirectoryError('IN_USE', message);

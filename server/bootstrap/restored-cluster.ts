@@ -87,8 +87,6 @@ async function foundOrJoin(
     pollerOf({ ...other, peerUrls: choosePeerUrls(other, initialCluster) }, deps),
   );
   if (polls.length > 0) await peerPort.open(config.listenPeerUrls, deps, () => descriptionOf(stored));
-  else if (named.waitsFor === 'majority')
-    logger.warn('--wait-for-majority has no effect: neither the restore nor this start names another member');
   for (;;) {
     const peers = await unlessChanged(Promise.all(polls.map((poll) => poll())));
     const isJoining = stored.phase === 'joining';

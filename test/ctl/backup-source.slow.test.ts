@@ -10,7 +10,7 @@ async function choose(...fakes: readonly Partial<FakeMember>[]) {
     admin.close();
     members.stop();
   });
-  const { endpoint, warning } = await chooseBackupSource(admin, 60_000);
+  const { endpoint, warning } = await chooseBackupSource(admin, { timeout: 60_000, allowsStale: true });
   return { index: members.addresses.indexOf(endpoint), warning };
 }
 
@@ -22,13 +22,12 @@ it('a backup during an election has no warning if a leader then confirms the sta
   expect(await choose({ isCurrent: true, status: { leader: 0n } })).toEqual({ index: 0, warning: undefined });
 });
 
-it('a backup without a quorum comes from the most advanced voter of the cluster, with a warning', async () => {
+it('with --allow-stale, a backup without a quorum comes from the most advanced voter of the cluster, with a warning', async () => {
   const newest = { status: { raftAppliedIndex: 901n }, look: { leader: 0n, leaderSilenceMs: 40_000n } };
   const learner = { status: { raftAppliedIndex: 902n, isLearner: true } };
   const foreign = { isCurrent: true, status: { header: { clusterId: 7n } } };
   expect(await choose({}, newest, learner, foreign)).toEqual({
     index: 1,
-    // The backup job of the Helm chart searches for "may be stale".
     warning: expect.stringMatching(/may be stale.*no leader for at least 40s/),
   });
 });

@@ -45,7 +45,7 @@ export interface PendingRestore extends NamedPeer {
   readonly others: readonly NamedPeer[];
   /**
    * The members that must respond before this member founds the cluster.
-   * - `majority`: a majority of the named members, after `--wait-for-majority`.
+   * - `majority`: a majority of the named members. The other values need `--wait-for-majority=false`.
    * - `earlier`: those whose names sort before this member's, unless they refuse connections.
    * - `none`: the restore had `--peer-service`, or named no other member.
    */

@@ -8,9 +8,10 @@ describe.each([
   ['import-etcd', (args: readonly string[]) => parseImportArgs(args, {})],
 ])('the argument parser of quorate %s', (_, parse) => {
   it.each([
-    ['a.db', { file: 'a.db', isChecked: true, replaces: false, waitsForMajority: false, bumpRevision: undefined }],
+    ['a.db', { file: 'a.db', isChecked: true, replaces: false, waitsForMajority: true, bumpRevision: undefined }],
     ['--data-dir d a.db --name n', { file: 'a.db', others: ['--data-dir', 'd', '--name', 'n'] }],
     ['--wait-for-majority a.db', { file: 'a.db', waitsForMajority: true, others: [] }],
+    ['--wait-for-majority=false a.db', { file: 'a.db', waitsForMajority: false, others: [] }],
     ['--auto-tls -', { file: '-', others: ['--auto-tls'] }],
     ['-- -name', { file: '-name' }],
     ['--skip-hash-check=1 --replace --replace=F', { isChecked: false, replaces: false }],
