@@ -10,7 +10,7 @@ export interface Policy {
   /** An overrun is a callback that still runs some seconds after the loss of its ownership. */
   readonly afterOverrun: 'wait' | 'leave';
   /**
-   * What an overrunning callback holds up: only its own `call`, or the `work`, which this process cannot do again until
+   * The scope that an overrunning callback blocks: only its own `call`, or the `work`, which this process cannot do again until
    * the callback has ended.
    */
   readonly blocks: 'nothing' | 'call' | 'work';

@@ -27,7 +27,7 @@ export const FLOOR_LEVEL = 9;
 /** The only release that can run beside this one, with the highest feature level that it supports. */
 export const PREVIOUS_RELEASE = { version: '0.10', commit: '1df4142c', level: 9 } as const;
 
-/** What the operator of a cluster with a member below the floor must do. */
+/** The instruction for the operator of a cluster with a member below the floor. */
 export const UPGRADE_TOGETHER = 'stop all members, upgrade them together, and start them again';
 
 /** Returns why a member that announces `level` is refused, or undefined if it supports the floor. */

@@ -1,4 +1,4 @@
-/** Checks the built declaration files: what they export, and mistakes that `skipLibCheck` hides from an application. */
+/** Checks the built declaration files: their exports, and mistakes that `skipLibCheck` hides from an application. */
 import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';

@@ -66,7 +66,7 @@ const EVICT = `
 
 /**
  * A transaction that evicts those with lower tokens, and that those with higher tokens can evict. If the database lacks
- * what eviction needs, the transaction claims like a `PgTransaction`, or fails if `evictStale` is explicitly true.
+ * the prerequisites of eviction, the transaction claims like a `PgTransaction`, or fails if `evictStale` is explicitly true.
  */
 export class EvictingTransaction extends PgTransaction {
   readonly #pool: PgPool;

@@ -165,7 +165,7 @@ export async function transact<Result>(
 ): Promise<Result> {
   checkOptions('client.transact', options, TRANSACT_OPTIONS);
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
-  const sharedBackoff = options.sharedBackoff ?? false;
+  const { sharedBackoff = false } = options;
   const { left, onRequired } = startDeadline(deps, options);
   const { clock } = deps;
   const turns = new Turns(deps, left, sharedBackoff);

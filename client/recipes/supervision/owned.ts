@@ -1,4 +1,4 @@
-/** What a recipe passes to `supervise`: the ownership of its callback, and the callback's limits. */
+/** The arguments of `supervise`: the ownership of a recipe's callback, and the callback's limits. */
 import type { Lease } from '../../api/lease.js';
 import type { OwnershipEvent } from '../../core/callback-fate.js';
 import type { Cause } from '../../core/work-fate.js';

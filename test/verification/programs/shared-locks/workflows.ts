@@ -1,4 +1,4 @@
-/** Runs the steps of the workflows, and checks that no two workflows are told that they hold the lock at the same time. */
+/** Runs the steps of the workflows, and checks that no two workflows observe that they hold the lock at the same time. */
 import type { Client, Grant } from '../../../../client/index.js';
 import type { Random } from '../../../../server/lib/random.js';
 import type { TestCluster, TestProcess } from '../../../../testing/index.js';
