@@ -7,7 +7,7 @@ const LINK = 'client/calls/failover/link.ts';
 const POLICY = 'client/core/connection-policy.ts';
 const MANAGER = 'client/calls/failover/connection-manager.ts';
 const RENEWALS = 'client/calls/stream/renewal-streams.ts';
-const BAD_MEMBER_TEST = 'test/client/failover/bad-member.slow.test.ts';
+const BAD_MEMBER_TEST = 'test/client/failover/bad-member.long.test.ts';
 const MANAGER_TEST = 'test/client/failover/connection-manager.test.ts';
 
 export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
