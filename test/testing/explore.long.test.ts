@@ -343,7 +343,7 @@ describe('the warnings of explore', () => {
   });
 
   it.each([
-    ['the application', '() => void setTimeout(() => {}, 1)', 'explore.slow.test.ts'],
+    ['the application', '() => void setTimeout(() => {}, 1)', 'explore.long.test.ts'],
     [
       'a library if it is the only caller',
       '() => void Promise.resolve().then(() => setTimeout(() => {}, 1))',
