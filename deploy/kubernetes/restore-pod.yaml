@@ -31,7 +31,7 @@ spec:
           value: quorate-0
         - name: QUORATE_PEER_SERVICE
           value: quorate-headless
-        # As in the StatefulSet. With `restore --wait-for-majority`, the member waits for a majority of this many pods.
+        # As in the StatefulSet. The restored member waits for a majority of this many pods.
         - name: QUORATE_BOOTSTRAP_SIZE
           value: "3"
         # Also right for members that use TLS.

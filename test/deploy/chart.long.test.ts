@@ -221,6 +221,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     'restore.bumpRevision=-1',
     'restore.file=--help',
     'fullnameOverride=Locks',
+    'tls.clientCertAuth=null',
   ])('rejects the invalid value %s', async (value) => {
     await expect(render(ownChart, '--set', value)).rejects.toThrow("values don't meet the specifications");
   });
@@ -326,11 +327,6 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
   });
 
   it.each([
-    ['service.type=LoadBalancer', true],
-    ['service.type=NodePort,tls.clientSecret=clients,tls.clientCertAuth=false', true],
-    ['service.type=LoadBalancer,tls.clientSecret=clients', false],
-    ['service.type=LoadBalancer,auth.rootPasswordSecret=root', false],
-    ['service.type=ClusterIP', false],
     [`resources.limits.memory=${2 * OFF_HEAP_MIB - 1}Mi`, true],
     [`resources.limits.memory=${2 * OFF_HEAP_MIB}Mi`, false],
     ['resources.limits.memory=0.25Gi', true],
@@ -338,16 +334,13 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     ['resources.limits.memory=268435456', true],
     ['resources.limits.memory=1e9', false],
     ['resources.limits=null', false],
-  ])(
-    'warns of an exposed Service without authentication, and of too little memory (values: %s, warns: %s)',
-    async (values, warns) => {
-      // `helm template` does not print the notes.
-      const chart = await copyChart();
-      const notes = 'kind: Notes\ntext: {{ include "quorate/templates/NOTES.txt" . | quote }}';
-      await writeFile(join(chart, 'templates/notes.yaml'), notes);
-      expect(JSON.stringify(await renderKind('Notes', values, chart)).includes('WARNING')).toBe(warns);
-    },
-  );
+  ])('warns of too little memory (values: %s, warns: %s)', async (values, warns) => {
+    // `helm template` does not print the notes.
+    const chart = await copyChart();
+    const notes = 'kind: Notes\ntext: {{ include "quorate/templates/NOTES.txt" . | quote }}';
+    await writeFile(join(chart, 'templates/notes.yaml'), notes);
+    expect(JSON.stringify(await renderKind('Notes', values, chart)).includes('WARNING')).toBe(warns);
+  });
 
   it.runIf(requirePeer('promtool')).each([
     ['recent', { created: 0, status_last_successful_time: 3_600 }, false],
@@ -465,10 +458,10 @@ describe.skipIf(tools === undefined)('the Helm chart, when user values reuse a n
     expect(JSON.stringify(await setOf(ownChart))).not.toContain('storageClassName');
   });
 
-  it("does not let the user's volumes replace the data and backup volumes of the restore Job", async () => {
+  it("does not let the user's volumes replace the backup volume of the restore Job", async () => {
     const values = [
       'extraEnv[0].name=QUORATE_DATA_DIR,extraEnv[0].value=/mine,podLabels.helm\\.sh/chart=mine',
-      'extraVolumes[0].name=data,extraVolumes[1].name=backups,extraVolumes[2].name=other',
+      'extraVolumes[0].name=backups,extraVolumes[1].name=other',
       'extraVolumeMounts[0].name=other,extraVolumeMounts[0].mountPath=/backups',
     ].join();
     const job = (await renderRestore({ values })).find(({ metadata }) => metadata.name === 'quorate-restore');
@@ -516,15 +509,13 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['replicaCount=1,bootstrapSize=1', true],
     ['replicaCount=1', false],
     ['replicaCount=2,bootstrapSize=4', false],
-    ['replicaCount=0,restore.waitForMajority=false', false],
+    ['replicaCount=0,restore.allowMinority=true', false],
+    // `helm upgrade --reuse-values` keeps this former default.
+    ['replicaCount=0,restore.waitForMajority=false', true],
   ])(
-    'passes --wait-for-majority if requested, unless replicaCount starts only a minority (values: %s, passed: %s)',
+    'waits for a majority, unless only a minority starts or is allowed (values: %s, waits: %s)',
     async (values, waits) => {
-      expect(
-        JSON.stringify(await renderRestore({ values: `restore.waitForMajority=true,${values}` })).includes(
-          '"--wait-for-majority"',
-        ),
-      ).toBe(waits);
+      expect(JSON.stringify(await renderRestore({ values }))).toContain(`"--wait-for-majority=${waits}"`);
     },
   );
 
@@ -549,7 +540,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
         kind: 'Job',
         spec: {
           template: {
-            spec: { containers: [{ args: ['a.db', '--storage-engine=classic-level'] }] },
+            spec: { containers: [{ args: ['a.db', '--wait-for-majority=true', '--storage-engine=classic-level'] }] },
           },
         },
       },
@@ -567,7 +558,11 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['on a scale-up without the old volumes', { ...restored, claims: first }, []],
     ['on a scale-up with new volumes of the same names', { ...restored, before: { 'data-quorate-1': 'old' } }, []],
     ['on a return to the old volumes', { ...restored, claims: ['data-quorate-1'], values: 'restore.file=' }, []],
-    ['on a scale-up to a minority that does not wait', { ...restored, claims: first, values: 'replicaCount=1' }, []],
+    [
+      'on a scale-up to a minority that does not wait',
+      { ...restored, claims: first, values: 'replicaCount=1,restore.allowMinority=true' },
+      [],
+    ],
     ['after a failed restore', { claims: first, replicas: 0, pods: ['quorate-restore-x1'] }, ['Job']],
     ['after a restore of another file', { claims: first, replicas: 0, restored: 'b.db' }, ['Job']],
     ['in a restored cluster', { claims: all, replicas: 3, pods: ['quorate-0'], restored: 'a.db' }, []],
@@ -584,10 +579,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     [{ claims: first, replicas: 0, pods: ['quorate-2'] }, '--for=delete pod/quorate-2 '],
     [stopped, 'Repeat this command with --set replicaCount=0'],
     [restored, deleteOld],
-    [
-      { ...restored, claims: first, values: 'replicaCount=1,restore.waitForMajority=true' },
-      'Start with --set replicaCount=2',
-    ],
+    [{ ...restored, claims: first, values: 'replicaCount=1' }, 'Start with --set replicaCount=2'],
     [{ ...restored, values: 'restore.file=' }, deleteOld],
     [{ ...stopped, job: { succeeded: 1 }, values: 'restore.file=' }, 'did not see the Job quorate-restore finish'],
     [{ ...stopped, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],

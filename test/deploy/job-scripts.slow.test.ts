@@ -4,12 +4,11 @@ import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { quorateMain } from '../harness/etcd.js';
 import { needsLinux } from '../harness/requirements.js';
 
 const scripts = resolve(import.meta.dirname, '../../deploy/helm/quorate/scripts');
 const backups = [1, 2, 3].map((day) => `quorate-2020010${day}T030000Z.db`);
-const partial = 'quorate-20200104T030000Z.db.part';
+const partials = ['quorate-20200104T030000Z.db.part', 'quorate-no-quorum.db.part'];
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-job-'));
@@ -21,7 +20,7 @@ function temporaryFolder(): string {
 function runJob(script: string, stub: string, ...args: string[]) {
   const [bin, volume] = [temporaryFolder(), temporaryFolder()];
   for (const name of ['quorate', 'quoratectl']) writeFileSync(join(bin, name), `#!/bin/sh\n${stub}`, { mode: 0o755 });
-  for (const name of [...backups, partial, 'quorate-manual.db']) {
+  for (const name of [...backups, ...partials, 'quorate-manual.db']) {
     writeFileSync(join(volume, name), '');
     utimesSync(join(volume, name), 0, 0);
   }
@@ -40,9 +39,17 @@ describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
   });
 
   it('a backup without a quorum is kept under its own name, deletes no backup, and fails the job', () => {
-    expect(runJob('backup.sh', 'touch "$3"; echo the backup may be stale >&2')).toMatchObject({
-      status: 1,
+    expect(runJob('backup.sh', '[ "$3" = --allow-stale ] || exit 4; touch "$4"')).toMatchObject({
+      status: 4,
       files: [...backups, 'quorate-manual.db', 'quorate-no-quorum.db'],
+    });
+  });
+
+  it('a backup without a reachable member fails, and reports no saved file', () => {
+    expect(runJob('backup.sh', 'echo unreachable; exit 4')).toEqual({
+      status: 4,
+      lines: ['unreachable', 'unreachable'],
+      files: [...backups, 'quorate-manual.db'],
     });
   });
 
@@ -85,16 +92,6 @@ describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
 
   it('the restore script runs quorate restore with --replace, to overwrite existing data', () => {
     expect(runJob('restore.sh', 'echo "$@"', 'a.db')).toMatchObject({ status: 0, lines: ['restore a.db --replace'] });
-  });
-
-  it('a restore passes --wait-for-majority if the image supports it, and otherwise prints a notice', () => {
-    const linesWith = (help: string): string[] =>
-      runJob('restore.sh', `if [ "$2" = --help ]; then ${help}; else echo "$@"; fi`, 'a.db', '--wait-for-majority')
-        .lines;
-    expect(linesWith(`'${process.execPath}' '${quorateMain}' "$@"`)).toEqual([
-      'restore a.db --wait-for-majority --replace',
-    ]);
-    expect(linesWith('echo Usage')).toEqual([expect.stringContaining('too old'), 'restore a.db --replace']);
   });
 
   it('a failed restore exits with the code of quorate restore and lists the available backup files', () => {

@@ -91,6 +91,14 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
   );
 
   it.each([
+    ['quorate-locks', [], 'StatefulSet quorate-locks'],
+    ['a'.repeat(45), ['--set=quorate.backup.claimName=a,locks.backup.claimName=b'], 'CronJob a'],
+  ])('refuses the release name %s, which gives objects of two clusters one name', async (release, args, object) => {
+    const rendering = tools?.helm('template', release, parent, '--set=locks.selectorName=locks', ...args);
+    await expect(rendering).rejects.toThrow(`both create the ${object}`);
+  });
+
+  it.each([
     ['quorate', 'mirror.test/quorate'],
     ['team/quorate', 'mirror.test/team/quorate'],
     ['docker.io/library/quorate', 'docker.io/library/quorate'],

@@ -1,3 +1,5 @@
+# The chart fails for a value that differs from its default and has no effect.
+
 # Number of members: 3 or 5 in production, 1 for testing.
 replicaCount: 3
 # Number of initial members (--bootstrap-size), at most replicaCount. Never change it after installation.
@@ -16,7 +18,7 @@ clusterDomain: cluster.local
 image:
   repository: quorate # prefixed with global.imageRegistry, unless it starts with a registry
   tag: "" # defaults to the chart's appVersion
-  digest: "" # sha256:...; overrides the tag
+  digest: "" # sha256:...; instead of a tag
   pullPolicy: IfNotPresent
 imagePullSecrets: [] # in addition to global.imagePullSecrets
 
@@ -37,7 +39,8 @@ persistence:
 
 # The Service that clients connect to.
 service:
-  type: ClusterIP
+  type: ClusterIP # NodePort and LoadBalancer need auth.rootPasswordSecret, or client certificates on every client port
+  allowUnauthenticated: false # permits these types without either, although anyone who reaches the Service can then erase all data
   annotations: {}
 
 # Names of Secrets with tls.crt, tls.key and ca.crt, as cert-manager creates them. An empty name disables TLS on that port.
@@ -49,7 +52,7 @@ tls:
   keepPlaintext: false # port 2379 stays without TLS and without client certificates
   peerSecret: "" # peer port; the certificate must be valid for *.NAME-headless
   # The peer port accepts only certificates with one of these common names (--peer-cert-allowed-cn). Empty accepts any.
-  # Set it unless the CA of peerSecret signs only peer certificates: otherwise a client can act as a member.
+  # Set it unless the CA of peerSecret signs only peer certificates: otherwise another server's certificate passes as a member's.
   peerAllowedCommonNames: []
   # Requests a certificate from cert-manager for each port that has no Secret above, as NAME-client-tls and NAME-peer-tls.
   # The peer port always gets its own CA, so that no client certificate is valid there.
@@ -60,6 +63,7 @@ tls:
 
 auth:
   # Secret with the key `password`. A new cluster starts with authentication enabled and this password for root.
+  # In an existing cluster, enable authentication first: see docs/operations/kubernetes.md.
   # quoratectl in the pods, the backup job and `helm test` log in with it.
   rootPasswordSecret: ""
 
@@ -78,8 +82,8 @@ restore:
   # Added to the backup's revision (--bump-revision). It must exceed the number of revisions created since the backup.
   # null continues at a revision derived from the clock.
   bumpRevision: null
-  # The restored member serves only once a majority of the bootstrapSize initial pods runs. Recommended, unless you run fewer replicas.
-  waitForMajority: false
+  # The restored member serves alone, instead of waiting for a majority of the bootstrapSize initial pods.
+  allowMinority: false
 
 networkPolicy:
   enabled: true

@@ -10,6 +10,7 @@ export const released: Scenario = {
   steps: [
     { name: 'install the released chart', run: install },
     { name: 'upgrade', run: upgrade },
+    { name: 'enable authentication', run: enableAuthentication },
     { name: 'delete the release and its data', isOutage: true, run: remove },
   ],
 };
@@ -25,6 +26,16 @@ async function upgrade(installation: Installation): Promise<void> {
   await installation.guide('upgrade');
   await installation.expectMembers(3);
   await installation.shell('kubectl exec quorate-0 -- quoratectl doctor');
+}
+
+/** The workload gets its credentials first, as the guide requires of applications. */
+async function enableAuthentication(installation: Installation): Promise<void> {
+  await installation.guide('auth-secret');
+  await installation.workload?.stop();
+  await installation.startWorkload('quorate');
+  await installation.guide('auth-enable');
+  await installation.expectMembers(3);
+  assert.match(await installation.shell('kubectl exec quorate-0 -- quoratectl auth status -o json'), /true/);
 }
 
 async function remove(installation: Installation): Promise<void> {

@@ -2,14 +2,25 @@
 set -eu
 # Files with other names are never deleted.
 pattern='quorate-[0-9]*T[0-9]*Z.db'
+stale_file=quorate-no-quorum.db
+# The exit code of quoratectl without a quorum.
+unavailable=4
 # A killed job leaves a partial file. A file that is younger than the timeout may belong to a running job.
-find . -maxdepth 1 -name "$pattern.part" -mmin "+$TIMEOUT_MINUTES" -delete
+find . -maxdepth 1 \( -name "$pattern.part" -o -name "$stale_file.part" \) -mmin "+$TIMEOUT_MINUTES" -delete
 # The file gets its name only once it is complete and its checksum is verified.
 file="quorate-$(date -u +%Y%m%dT%H%M%SZ).db"
-save() {
+run_save() {
   status=0
-  output=$(quoratectl backup save "$file" 2>&1) || status=$?
+  output=$(quoratectl backup save "$@" 2>&1) || status=$?
   printf '%s\n' "$output"
+}
+save() {
+  is_stale=false
+  run_save "$file"
+  if [ "$status" = "$unavailable" ]; then
+    is_stale=true
+    run_save --allow-stale "$stale_file"
+  fi
 }
 # Older releases of Node.js report EDQUOT by its number.
 is_volume_full() {
@@ -36,14 +47,12 @@ if is_volume_full; then
   echo "The volume must hold $((KEEP + 1)) backups. Enlarge it, or lower backup.keep."
 fi
 [ "$status" = 0 ] || exit "$status"
-# A stale backup must neither displace a complete one nor silence the alert for missing backups.
-case $output in *'may be stale'*)
-  mv "$file" quorate-no-quorum.db
-  sync .
-  echo 'Saved as quorate-no-quorum.db. The job fails, because no quorum confirmed this backup.'
-  exit 1
-esac
 sync .
+# A stale backup must neither displace a complete one nor silence the alert for missing backups.
+if $is_stale; then
+  echo "Saved as $stale_file. The job fails, because no quorum confirmed this backup."
+  exit "$unavailable"
+fi
 surplus_backups | xargs -r rm --
 echo 'Backups, oldest first:'
 ls $pattern

@@ -13,6 +13,11 @@ have a default for every value that was added after the first release.
 {{- end -}}
 {{- end -}}
 
+{{/* The name of a CronJob has at most 52 characters. */}}
+{{- define "quorate.backupName" -}}
+{{ include "quorate.fullname" . | trunc 45 | trimSuffix "-" }}-backup
+{{- end -}}
+
 {{/* The label app.kubernetes.io/name. Installed StatefulSets select "quorate" under every alias, so the default must stay. */}}
 {{- define "quorate.selectorName" -}}
 {{ .Values.selectorName | default "quorate" | toYaml }}
@@ -21,7 +26,7 @@ have a default for every value that was added after the first release.
 {{/* Pod selector labels. A selector is immutable, so an upgrade must not change them. */}}
 {{- define "quorate.selector" -}}
 app.kubernetes.io/name: {{ include "quorate.selectorName" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
 app.kubernetes.io/component: member
 {{- end -}}
 
@@ -64,30 +69,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* The common names that the peer port accepts, separated by commas, or empty. */}}
-{{- define "quorate.peerAllowedCommonNames" -}}
-{{- with (.Values.tls).peerAllowedCommonNames }}
-  {{- $name := include "quorate.fullname" $ }}
-  {{- if not (include "quorate.peerSecret" $) }}
-    {{- fail "tls.peerAllowedCommonNames needs tls.peerSecret or tls.certManager.enabled" }}
-  {{- else if not (or $.Values.tls.peerSecret (has $name .)) }}
-    {{- fail (printf "tls.peerAllowedCommonNames must include %s, the common name of the certificate from cert-manager" $name) }}
-  {{- end }}
-  {{- join "," . }}
-{{- end }}
-{{- end -}}
-
 {{/* Number of the second client port, which always uses TLS, or empty. */}}
 {{- define "quorate.extraClientPort" -}}
-{{- $port := (.Values.tls).extraClientPort | default 0 | int }}
-{{- if and $port (not (include "quorate.clientSecret" .)) }}
-  {{- fail "tls.extraClientPort needs tls.clientSecret or tls.certManager.enabled" }}
-{{- else if has $port (list 2379 2380 2381) }}
-  {{- fail (printf "tls.extraClientPort is %d, but the members already use 2379 to 2381" $port) }}
-{{- else if and (.Values.tls).keepPlaintext (not $port) }}
-  {{- fail "tls.keepPlaintext needs tls.extraClientPort, because no client port would use TLS" }}
-{{- end }}
-{{- with $port }}{{ . }}{{ end }}
+{{- with (.Values.tls).extraClientPort }}{{ int . }}{{ end }}
 {{- end -}}
 
 {{/* Scheme of port 2379. */}}
@@ -100,7 +84,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 accessModes:
   - {{ .Values.persistence.accessMode }}
 {{- with .Values.persistence.storageClass }}
-storageClassName: {{ if eq . "-" }}""{{ else }}{{ . }}{{ end }}
+storageClassName: {{ if eq . "-" }}""{{ else }}{{ quote . }}{{ end }}
 {{- end }}
 resources:
   requests:

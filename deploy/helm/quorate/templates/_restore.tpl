@@ -83,5 +83,5 @@ holds quorate.otherClaims as of the restore, and stays until the members start, 
     claimName: data-{{ include "quorate.fullname" . }}-0
 - name: backups
   persistentVolumeClaim:
-    claimName: {{ .Values.backup.claimName }}
+    claimName: {{ quote .Values.backup.claimName }}
 {{- end -}}

@@ -1,6 +1,5 @@
 {{- if (.Values.backup).claimName }}
-{{- /* The name of a CronJob has at most 52 characters. */}}
-{{- $name := printf "%s-backup" (include "quorate.fullname" . | trunc 45 | trimSuffix "-") }}
+{{- $name := include "quorate.backupName" . }}
 {{- $labels := include "quorate.helperLabels" (list . "backup") }}
 {{- $timeoutMinutes := .Values.backup.timeoutMinutes | default 60 | int }}
 {{- $set := include "quorate.fullname" . }}
@@ -49,7 +48,7 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim:
-                claimName: {{ .Values.backup.claimName }}
+                claimName: {{ quote .Values.backup.claimName }}
             {{- include "quorate.credentialVolumes" . | nindent 12 }}
 {{- if (.Values.prometheusRule).enabled }}
 {{- $cronJob := printf "{namespace=%q, cronjob=%q}" .Release.Namespace $name }}

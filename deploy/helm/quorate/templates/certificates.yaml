@@ -5,9 +5,6 @@
 {{- $service := printf "%s.%s" $name .Release.Namespace }}
 {{- $pods := printf "*.%s-headless" $name }}
 {{- $settings := .Values.tls.certManager }}
-{{- if and .Values.tls.clientSecret (or .Values.tls.peerSecret $settings.issuerRef $settings.extraDnsNames) }}
-  {{- fail "tls.certManager has no effect on a port that has a Secret: remove tls.clientSecret, or the settings of tls.certManager" }}
-{{- end }}
 
 {{- $ports := dict }}
 {{- if not .Values.tls.clientSecret }}

@@ -19,7 +19,7 @@ spec:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: {{ include "quorate.selectorName" $ }}
-              app.kubernetes.io/instance: {{ .Release.Name }}
+              app.kubernetes.io/instance: {{ quote .Release.Name }}
               app.kubernetes.io/component: restore
       ports:
         - port: peer
@@ -34,7 +34,7 @@ spec:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: {{ include "quorate.selectorName" $ }}
-              app.kubernetes.io/instance: {{ $.Release.Name }}
+              app.kubernetes.io/instance: {{ quote $.Release.Name }}
         {{- toYaml . | nindent 8 }}
       {{- end }}
     - ports:

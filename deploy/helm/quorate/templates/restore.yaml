@@ -7,11 +7,11 @@
 {{- $isRestored := eq (dig "metadata" "annotations" "quorate/restored-file" "" $set) $file }}
 {{- $majority := div (include "quorate.bootstrapSize" .) 2 | add1 }}
 {{- $isMinority := and (gt $replicas 0) (lt $replicas $majority) }}
-{{- $waits := (.Values.restore).waitForMajority }}
+{{- $waits := not (.Values.restore).allowMinority }}
 {{- if and (gt $replicas 0) (or (not $file) $isRestored) }}
   {{- include "quorate.checkStartAfterRestore" . }}
   {{- if and $waits $isMinority (dig "metadata" "annotations" "quorate/claims-before-restore" "" $set) }}
-    {{- include "quorate.fail" (list $ (printf "The restored member waits for %d of the initial pods, but replicaCount is %d. Start with --set replicaCount=%d and then scale down. Or repeat the whole restore with --set restore.waitForMajority=false" $majority $replicas $majority)) }}
+    {{- include "quorate.fail" (list $ (printf "The restored member waits for %d of the initial pods, but replicaCount is %d. Start with --set replicaCount=%d and then scale down. Or repeat the whole restore with --set restore.allowMinority=true" $majority $replicas $majority)) }}
   {{- end }}
 {{- end }}
 
@@ -106,9 +106,7 @@ spec:
           args:
             - {{ quote $file }}
             {{- /* A minority would wait for ever. It need not wait, because the checks above found no other member's volume. */}}
-            {{- if and $waits (not $isMinority) }}
-            - --wait-for-majority
-            {{- end }}
+            - --wait-for-majority={{ and $waits (not $isMinority) }}
             {{- if not (kindIs "invalid" .Values.restore.bumpRevision) }}
             - --bump-revision={{ int64 .Values.restore.bumpRevision }}
             {{- else if .Values.smallRevisions }}

@@ -1,7 +1,3 @@
-{{- if eq (toString .Values.enabled) "false" }}
-  {{- fail (printf "enabled=false needs a parent chart that lists this dependency with `condition: %s.enabled`" .Chart.Name) }}
-{{- end }}
-{{- include "quorate.checkSelector" . }}
 {{- $clientSecret := include "quorate.clientSecret" . }}
 {{- $peerSecret := include "quorate.peerSecret" . }}
 {{- /* The pod template must not depend on replicaCount or the chart version, because any change to it restarts every member. */}}
@@ -77,44 +73,7 @@ spec:
       containers:
         - name: quorate
           {{- include "quorate.containerSettings" . | nindent 10 }}
-          args:
-            - --peer-service={{ include "quorate.fullname" . }}-headless
-            - --bootstrap-size={{ include "quorate.bootstrapSize" . }}
-            {{- if .Values.leaveOnScaleDown }}
-            - --leave-on-scale-down
-            {{- end }}
-            {{- if .Values.smallRevisions }}
-            - --small-revisions
-            {{- end }}
-            - --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379{{ with include "quorate.extraClientPort" . }},https://0.0.0.0:{{ . }}{{ end }}
-            - --listen-peer-urls={{ ternary "https" "http" (not (empty $peerSecret)) }}://0.0.0.0:2380
-            - --listen-metrics-urls=http://0.0.0.0:2381
-            - --auto-compaction-retention=24h
-            # A subdirectory, because the volume's top directory is owned by root and may contain lost+found.
-            - --data-dir=/var/lib/quorate/data
-            {{- if $clientSecret }}
-            - --cert-file=/etc/quorate/client/tls.crt
-            - --key-file=/etc/quorate/client/tls.key
-            {{- if .Values.tls.clientCertAuth }}
-            - --trusted-ca-file=/etc/quorate/client/ca.crt
-            {{- end }}
-            {{- end }}
-            {{- if $peerSecret }}
-            - --peer-cert-file=/etc/quorate/peer/tls.crt
-            - --peer-key-file=/etc/quorate/peer/tls.key
-            - --peer-trusted-ca-file=/etc/quorate/peer/ca.crt
-            {{- end }}
-            {{- with include "quorate.peerAllowedCommonNames" . }}
-            - {{ print "--peer-cert-allowed-cn=" . | quote }}
-            {{- end }}
-            {{- if (.Values.auth).rootPasswordSecret }}
-            - --initial-root-password-file=/etc/quorate/root/password
-            {{- end }}
-            {{- with .Values.extraArgs }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          env:
-            {{- include "quorate.mergeEnv" (list (include "quorate.memberEnv" .) .Values.extraEnv) | nindent 12 }}
+          {{- include "quorate.memberSettings" . | nindent 10 }}
           ports:
             - name: client
               containerPort: 2379
