@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
 import { cipherList } from '../tls/cipher-suites.js';
-import { CertificateError, readCredentials, type TlsFile } from '../tls/credentials.js';
+import { CertificateError, readCredentials, readRevokedSerials, type TlsFile } from '../tls/credentials.js';
 import { dialSettings, hasTls, type TlsSettings } from '../tls/tls-settings.js';
 import type { OptionName, OptionValues } from './config-options.js';
 
@@ -84,7 +84,7 @@ export function tlsProblems(values: OptionValues): Problem[] {
 
 function dialProblems(values: OptionValues): Problem[] {
   const unpaired = unpairedFiles(values, dialOptions);
-  const settings = dialSettings(tlsSettings(values, peerTlsOptions));
+  const settings = dialSettings({ ...tlsSettings(values, peerTlsOptions), crlFile: '' });
   return unpaired.length > 0 || settings === undefined ? unpaired : unusableFiles(settings, dialOptions);
 }
 
@@ -99,6 +99,8 @@ function portProblems(values: OptionValues, options: PortOptions, urls: readonly
   if (unpaired.length > 0) return unpaired;
   if (values[allowedCns].length > 0 && values[allowedHostnames].length > 0)
     return [[allowedHostnames, `cannot be combined with ${allowedCns}`]];
+  const unenforced = unenforcedRestrictions(values, options, urls);
+  if (unenforced.length > 0) return unenforced;
   const settings = tlsSettings(values, options);
   if (settings.isSelfSigned) {
     return values['data-dir'] === ':memory:' ? [[isSelfSigned, 'needs a data directory on a disk']] : [];
@@ -111,9 +113,29 @@ function portProblems(values: OptionValues, options: PortOptions, urls: readonly
   return isInUse ? unusableFiles(settings, options) : [];
 }
 
+/** Refuses each restriction on remote certificates that would leave the port open: it needs TLS and a CA. */
+function unenforcedRestrictions(values: OptionValues, options: PortOptions, urls: readonly EndpointUrl[]): Problem[] {
+  const { trustedCaFile, requiresCert, crlFile, allowedCns, allowedHostnames } = options;
+  const restrictions: OptionName[] = [
+    ...(values[requiresCert] ? [requiresCert] : []),
+    ...[trustedCaFile, crlFile, allowedCns, allowedHostnames].filter((name) => values[name].length > 0),
+  ];
+  if (urls.some(isSecure)) {
+    if (values[trustedCaFile] !== '') return [];
+    const advice = `Set ${trustedCaFile} to the CA that signs the accepted certificates, or remove this option`;
+    const effect = values[requiresCert] ? 'every public CA is trusted' : 'no certificate is required';
+    return restrictions.map((name) => [name, `needs a CA: without one, ${effect}. ${advice}`]);
+  }
+  // During the migration to TLS, a member that still listens on http uses its peer settings to dial the others.
+  if (options === peerTlsOptions || urls.length === 0) return [];
+  const advice = 'Use https in listen-client-urls, or remove this option';
+  return restrictions.map((name) => [name, `has no effect, because no client URL uses TLS. ${advice}`]);
+}
+
 function unusableFiles(settings: TlsSettings, options: Readonly<Record<TlsFile, OptionName>>): Problem[] {
   try {
     readCredentials(settings);
+    readRevokedSerials(settings);
     return [];
   } catch (error) {
     if (!(error instanceof CertificateError)) throw error;
@@ -130,19 +152,14 @@ interface Listening {
   readonly listenPeerUrls: readonly EndpointUrl[];
 }
 
-const NO_CA = 'no trusted CA is set, so no certificate is required';
-
-/** Returns warnings for TLS options that have no effect, since the operator expects encryption or access control. */
+/** Returns a warning for the TLS settings of each port that listens only without TLS. */
 export function unusedTlsWarnings(config: Listening): string[] {
   const { clientTls, peerTls, listenClientUrls, listenClientHttpUrls = [], listenMetricsUrls, listenPeerUrls } = config;
   const warn = (what: string, settings: TlsSettings, urls: readonly EndpointUrl[]): string[] => {
     const { certFile, requiresCallerCert, crlFile, allowedCns, allowedHostnames } = settings;
     const isLimited = [crlFile, allowedCns, allowedHostnames].some(({ length }) => length > 0);
-    if (urls.some(isSecure)) {
-      const isIdle = isLimited && !requiresCallerCert;
-      return isIdle ? [`allowed names and revocation lists have no effect on ${what}: ${NO_CA}`] : [];
-    }
-    if ((certFile === '' && !requiresCallerCert && !isLimited) || urls.length === 0) return [];
+    if (urls.length === 0 || urls.some(isSecure)) return [];
+    if (certFile === '' && !requiresCallerCert && !isLimited) return [];
     const idle = certFile === '' ? 'certificates are not checked on' : `${certFile} is not used for`;
     return [`${idle} ${what}: no listen URL uses https`];
   };

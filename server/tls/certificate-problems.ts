@@ -1,11 +1,13 @@
 /** Reasons for rejecting a remote certificate. Each text completes a sentence that starts with "the certificate". */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import type { PeerCertificate, TLSSocket } from 'node:tls';
-import { plainSerial } from './revocation-list.js';
+import type { TLSSocket } from 'node:tls';
 import type { TlsSettings } from './tls-settings.js';
 
 const UNKNOWN_AUTHORITY = 'is signed by an untrusted CA';
+
+/** The object identifiers of the extended key usages. */
+const USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' } as const;
 
 /** Keyed by the OpenSSL verification code that Node.js reports. */
 const problems: Readonly<Record<string, string>> = {
@@ -29,12 +31,11 @@ export function certificateProblem(error: Error): string | undefined {
   return error instanceof CertificateRefusal ? error.message : problems[(error as NodeJS.ErrnoException).code ?? ''];
 }
 
-/** Returns why the certificate of an incoming connection is rejected, or undefined if it is accepted. */
-export function callerProblem(
-  socket: TLSSocket,
-  settings: TlsSettings,
-  revoked: ReadonlySet<string>,
-): string | undefined {
+/**
+ * Returns why the certificate of an incoming connection is rejected, or undefined if it is accepted. `requiresHost` is
+ * true on a peer port that shares its CA with the client port and has no allowed names.
+ */
+export function callerProblem(socket: TLSSocket, settings: TlsSettings, requiresHost: boolean): string | undefined {
   const certificate = socket.getPeerX509Certificate();
   // `authorized` is not enough: it can be true without a certificate if Node.js takes the session for a resumed one.
   if (certificate === undefined) return 'is missing: this port requires mutual TLS';
@@ -43,13 +44,21 @@ export function callerProblem(
     const code = String(socket.authorizationError);
     return problems[code] ?? `is not valid: ${code}`;
   }
-  return revocationProblem(() => socket.getPeerCertificate(true), revoked) ?? nameProblem(certificate, settings);
+  return requiresHost ? hostCertificateProblem(certificate) : nameProblem(certificate, settings);
 }
 
-/** Checks a certificate chain against the revoked serial numbers. `chain` is lazy, because building it is slow. */
-export function revocationProblem(chain: () => PeerCertificate, revoked: ReadonlySet<string>): string | undefined {
-  if (revoked.size === 0) return undefined;
-  return serialsOf(chain()).some((serial) => revoked.has(serial)) ? 'was revoked' : undefined;
+/** Returns whether the extended key usage allows `usage`. A certificate without that extension allows every usage. */
+export function allowsUsage(certificate: X509Certificate, usage: keyof typeof USAGES): boolean {
+  return certificate.toLegacyObject().ext_key_usage?.includes(USAGES[usage]) ?? true;
+}
+
+/** Rejects an application's certificate from the members' CA. Only a member needs a host name and `serverAuth`. */
+export function hostCertificateProblem(certificate: X509Certificate): string | undefined {
+  const rule = 'which the peer port requires because it shares its CA with the client port';
+  // Node.js escapes the commas inside a name, so a name of another type cannot match.
+  const namesHost = /(^|, )(DNS|IP Address):/.test(certificate.subjectAltName ?? '');
+  if (!namesHost) return `lacks a DNS or IP subject alternative name, ${rule}`;
+  return allowsUsage(certificate, 'serverAuth') ? undefined : `lacks the extended key usage serverAuth, ${rule}`;
 }
 
 /** Checks a certificate against the allowed common names and host names. As in etcd, both ends do this. */
@@ -65,16 +74,4 @@ export function nameProblem(
   if (allowedHostnames.length > 0 && !allowedHostnames.some(hasName))
     return `matches none of the host names allowed here: it has ${certificate.subjectAltName ?? 'no subjectAltName'}`;
   return undefined;
-}
-
-/** Returns the serial numbers of a certificate and of its known issuers. */
-function serialsOf(presented: PeerCertificate): readonly string[] {
-  const serials: string[] = [];
-  const seen = new Set<PeerCertificate>();
-  for (let one: PeerCertificate | undefined = presented; one !== undefined && !seen.has(one); ) {
-    seen.add(one);
-    serials.push(plainSerial(one.serialNumber));
-    one = (one as { readonly issuerCertificate?: PeerCertificate }).issuerCertificate;
-  }
-  return serials;
 }

@@ -1,6 +1,6 @@
 /**
- * Holds the current certificates of one port. It polls the files and uses new ones for later handshakes, without
- * closing any connection. While the files are invalid or mismatched, the previous certificates stay in use.
+ * Holds the current certificates of one port. It polls the files and uses new ones for later handshakes. Only a
+ * revocation closes open connections. While the files are invalid or mismatched, the previous ones stay in use.
  */
 import { type BigIntStats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -11,9 +11,11 @@ import { identityProblem } from '#common/platform/server-identity.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { messageOf } from '../lib/quorate-error.js';
-import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } from './certificate-problems.js';
+import { callerProblem, CertificateRefusal, nameProblem } from './certificate-problems.js';
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
 import { ownCertificateWarnings, type Port } from './own-certificate.js';
+import { ownHostProblem } from './peer-trust.js';
+import { Revocations } from './revocations.js';
 import type { SelfSignedFiles } from './self-signed.js';
 import { dialSettings, type TlsSettings } from './tls-settings.js';
 
@@ -25,6 +27,12 @@ export interface CertificatesDeps {
   readonly generated?: SelfSignedFiles | undefined;
 }
 
+/** The TLS options of an outgoing connection. */
+export interface DialTls extends ConnectionOptions {
+  /** Receives the socket after its handshake, so that a later revocation can close it. */
+  readonly onSecure?: (socket: TLSSocket) => void;
+}
+
 const POLL_MS = 1_000;
 const DAY_MS = 86_400_000;
 /** How long before a certificate expires the warnings start. */
@@ -33,6 +41,7 @@ const EXPIRY_WARNING_MS = 30 * DAY_MS;
 export class Certificates {
   readonly settings: TlsSettings;
   readonly #deps: CertificatesDeps;
+  readonly #revocations: Revocations;
   readonly #onChange = new Set<() => void>();
   /** The separate certificate for outgoing connections, which is reloaded by itself. */
   readonly #dialing: Certificates | undefined;
@@ -46,6 +55,7 @@ export class Certificates {
   #lastWarning: { readonly text: string; readonly at: number } | undefined;
   #advertised: { readonly port: Port; readonly urls: readonly string[] } | undefined;
   #warnings: readonly string[] = [];
+  #requiresHostCertificate = false;
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -55,15 +65,35 @@ export class Certificates {
     this.settings = deps.settings;
     this.#loadedFingerprint = this.#fingerprintSync();
     this.#polledFingerprint = this.#loadedFingerprint;
+    this.#revocations = new Revocations(deps.settings, deps.logger);
+    this.#revocations.load(fileFingerprintSync(deps.settings.crlFile));
     this.#credentials = this.#read();
-    const settings = dialSettings(deps.settings);
+    const settings = dialSettings({ ...deps.settings, crlFile: '' });
     this.#dialing = settings && new Certificates({ ...deps, settings, generated: undefined });
+    this.#dialing?.onChange(() => this.#checkAdvertised());
     this.#warnOfExpiry();
     this.#schedulePoll();
   }
 
   get current(): Credentials {
     return this.#credentials;
+  }
+
+  /** Whether an incoming certificate must name a host and allow server authentication. */
+  get requiresHostCertificate(): boolean {
+    return this.#requiresHostCertificate;
+  }
+
+  set requiresHostCertificate(isRequired: boolean) {
+    this.#requiresHostCertificate = isRequired;
+    this.#checkAdvertised();
+  }
+
+  /** Set if this member dials with a certificate that `requiresHostCertificate` rejects. */
+  get ownHostError(): CertificateError | undefined {
+    const { settings, current } = this.#dialing ?? this;
+    const problem = this.#requiresHostCertificate ? ownHostProblem(current, this.settings) : undefined;
+    return problem === undefined ? undefined : new CertificateError('certFile', settings.certFile, problem);
   }
 
   /** When this member's first certificate chain expires, in Unix milliseconds. Undefined without a certificate. */
@@ -89,27 +119,31 @@ export class Certificates {
     this.#onChange.add(listener);
   }
 
-  /** Returns why an incoming connection is rejected after its TLS handshake, or undefined if it is accepted. */
+  /**
+   * Returns why an incoming connection is rejected after its TLS handshake, or undefined if it is accepted. A later
+   * revocation of its certificate closes the connection.
+   */
   refusalOf(socket: TLSSocket): string | undefined {
     if (!this.settings.requiresCallerCert) return undefined;
-    const problem = callerProblem(socket, this.settings, this.#credentials.revoked);
+    // The revocation check comes first: `getPeerX509Certificate` removes the intermediate CAs from the socket's chain.
+    const problem =
+      this.#revocations.watch(socket) ?? callerProblem(socket, this.settings, this.requiresHostCertificate);
     return problem === undefined ? undefined : `the client certificate ${problem}`;
   }
 
-  get dialOptions(): ConnectionOptions {
-    if (this.#dialing !== undefined) return this.#dialing.dialOptions;
-    const { settings } = this;
-    const { context, revoked } = this.#credentials;
+  get dialOptions(): DialTls {
+    const { settings, current } = this.#dialing ?? this;
     return {
-      secureContext: context,
+      secureContext: current.context,
       rejectUnauthorized: !settings.isSelfSigned,
-      checkServerIdentity(host, presented) {
+      checkServerIdentity: (host, presented) => {
         const problem =
-          revocationProblem(() => presented, revoked) ?? nameProblem(new X509Certificate(presented.raw), settings);
+          this.#revocations.problemOf(presented) ?? nameProblem(new X509Certificate(presented.raw), settings);
         return (
           identityProblem(host, presented) ?? (problem === undefined ? undefined : new CertificateRefusal(problem))
         );
       },
+      onSecure: (socket) => void this.#revocations.watch(socket),
     };
   }
 
@@ -161,6 +195,8 @@ export class Certificates {
     // anyway, so loading them now would load and log the same content twice.
     if (fingerprint !== this.#polledFingerprint) return;
     try {
+      // The new revocation list applies even if the new certificate is rejected.
+      this.#revocations.load(fileFingerprintSync(this.settings.crlFile));
       this.#credentials = this.#nextCredentials();
     } catch (error) {
       const reason = messageOf(error);
@@ -182,7 +218,9 @@ export class Certificates {
   #checkAdvertised(): void {
     if (this.#advertised === undefined) return;
     const { port, urls } = this.#advertised;
-    const warnings = ownCertificateWarnings(this.#credentials, this.settings, port, urls);
+    const warnings = [...ownCertificateWarnings(this.#credentials, this.settings, port, urls)];
+    const { ownHostError } = this;
+    if (ownHostError !== undefined) warnings.push(ownHostError.message);
     for (const warning of warnings) if (!this.#warnings.includes(warning)) this.#deps.logger.warn(warning);
     this.#warnings = warnings;
   }
@@ -196,8 +234,6 @@ export class Certificates {
     const now = this.#deps.clock.wallTime();
     const problem = dateProblem(next.certificate, now);
     if (problem === undefined || dateProblem(this.#credentials.certificate, now) !== undefined) return next;
-    // The new revocation list applies even though the new certificate is rejected.
-    this.#credentials = { ...this.#credentials, revoked: next.revoked };
     throw new CertificateError('certFile', this.settings.certFile, problem);
   }
 

@@ -19,7 +19,6 @@ export interface Credentials {
   readonly authorities: readonly X509Certificate[];
   /** The first to expire among `certificate` and its CAs in the configured PEM files. The chain expires with it. */
   readonly firstToExpire: X509Certificate | undefined;
-  readonly revoked: ReadonlySet<string>;
   /** A warning, set if the CA file has a certificate without its issuer, which this Node.js version cannot trust. */
   readonly caWarning: string | undefined;
 }
@@ -46,27 +45,17 @@ export class CertificateError extends Error {
 /** A larger file means that the path is wrong. The limit allows a revocation list with 100,000 entries. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Reads and parses the TLS files of one port. Throws CertificateError if a file is unusable. */
+/** Reads the certificate, key and CA files of one port. Throws CertificateError if a file is unusable. */
 export function readCredentials(settings: TlsSettings): Credentials {
-  const read = <T>(file: TlsFile, parse: (bytes: Buffer) => T): T | undefined => {
-    const path = settings[file];
-    if (path === '') return undefined;
-    try {
-      return parse(readWhole(path));
-    } catch (error) {
-      throw error instanceof CertificateError ? error : new CertificateError(file, path, plainReason(error), error);
-    }
-  };
-  const cert = read('certFile', readCertificates);
+  const cert = parseFile(settings, 'certFile', readCertificates);
   const certificate = cert?.all[0];
-  const key = read('keyFile', (bytes) => {
+  const key = parseFile(settings, 'keyFile', (bytes) => {
     const { pem, key: privateKey } = readPrivateKey(bytes);
     if (certificate?.checkPrivateKey(privateKey) === false)
       throw new Error(`is not the key of the certificate in ${settings.certFile}`);
     return pem;
   });
-  const ca = read('trustedCaFile', readCertificates);
-  const revoked = read('crlFile', revokedSerials) ?? new Set<string>();
+  const ca = parseFile(settings, 'trustedCaFile', readCertificates);
   const [, ...others] = cert?.all ?? [];
   const renewals = others.filter((one) => settings.isSelfSigned && certificate && hasSameKey(one, certificate));
   const chain = cert?.all.filter((one) => !renewals.includes(one)) ?? [];
@@ -85,7 +74,12 @@ export function readCredentials(settings: TlsSettings): Credentials {
   const firstToExpire = certificate && chainOf(certificate, [...chain, ...authorities]).toSorted(byExpiry)[0];
   const caWarning = ca && trustAnchorWarning(ca);
   const context = contextOf(options, settings);
-  return { options, context, certificate, chain, generations, authorities, firstToExpire, revoked, caWarning };
+  return { options, context, certificate, chain, generations, authorities, firstToExpire, caWarning };
+}
+
+/** Reads the revocation list of one port, which is empty without a file. Throws CertificateError if it is unusable. */
+export function readRevokedSerials(settings: TlsSettings): ReadonlySet<string> {
+  return parseFile(settings, 'crlFile', revokedSerials) ?? new Set();
 }
 
 /** Returns the certificate's expiry time in Unix milliseconds. */
@@ -122,6 +116,17 @@ function contextOf(options: SecureContextOptions, { certFile }: TlsSettings): Se
     return createSecureContext(options);
   } catch (error) {
     throw new CertificateError('certFile', certFile, plainReason(error), error);
+  }
+}
+
+/** Returns undefined if the file is not configured. */
+function parseFile<T>(settings: TlsSettings, file: TlsFile, parse: (bytes: Buffer) => T): T | undefined {
+  const path = settings[file];
+  if (path === '') return undefined;
+  try {
+    return parse(readWhole(path));
+  } catch (error) {
+    throw new CertificateError(file, path, plainReason(error), error);
   }
 }
 

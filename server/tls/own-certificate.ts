@@ -1,13 +1,11 @@
 /** Predicts why new connections will reject this member's certificate. Open connections hide that until a restart. */
 import { identityProblem } from '#common/platform/server-identity.js';
 import { type EndpointUrl, isSecure, isWildcard, parseEndpointUrl } from '../lib/endpoint-url.js';
+import { allowsUsage } from './certificate-problems.js';
 import type { Credentials } from './credentials.js';
 import type { TlsSettings } from './tls-settings.js';
 
 export type Port = 'client' | 'peer';
-
-/** The object identifiers of the extended key usages. */
-const USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' } as const;
 
 /** Returns a warning for each advertised URL that the certificate does not cover, and for each missing key usage. */
 export function ownCertificateWarnings(
@@ -25,7 +23,7 @@ export function ownCertificateWarnings(
     .map(({ url }) => `is not valid for the advertised URL ${url} (it has ${names})`);
   const isForDialing = port === 'peer' && settings.requiresCallerCert && settings.dialing === undefined;
   const missing = (['serverAuth', ...(isForDialing ? (['clientAuth'] as const) : [])] as const)
-    .filter((usage) => presented.ext_key_usage?.includes(USAGES[usage]) === false)
+    .filter((usage) => !allowsUsage(certificate, usage))
     .map((usage) => `lacks the extended key usage ${usage}`);
   return [...uncovered, ...missing].map(
     (problem) =>

@@ -2,18 +2,11 @@
  * Extracts the serial numbers from a certificate revocation list (RFC 5280 §5.1). OpenSSL's own check is not used: it
  * rejects every connection once a list is out of date or one CA has no list. etcd also compares only serial numbers.
  */
+import { createRequire } from 'node:module';
+import type Forge from 'node-forge';
 import { pemBlocks } from '#common/platform/pem.js';
 
-/** The DER tag of a SEQUENCE. `TIMES` holds the tags of UTCTime and GeneralizedTime. */
-const SEQUENCE = 0x30;
-const TIMES: readonly number[] = [0x17, 0x18];
-
-interface Field {
-  readonly tag: number;
-  /** Offset of the field's content, after its tag and length. */
-  readonly start: number;
-  readonly end: number;
-}
+type Field = Forge.asn1.Asn1;
 
 /** Returns the revoked serial numbers in `list` (PEM blocks or DER). Throws on any other content. */
 export function revokedSerials(list: Buffer): ReadonlySet<string> {
@@ -27,30 +20,25 @@ export function plainSerial(hex: string): string {
 }
 
 function serialsIn(der: Buffer): readonly string[] {
-  const [signed] = fieldsOf(der, fieldAt(der, 0));
-  const fields = signed === undefined ? [] : fieldsOf(der, signed);
-  const issuedAt = fields.findIndex(({ tag }) => TIMES.includes(tag));
+  // Loaded lazily: node-forge is slow to load, and most members have no revocation list.
+  const { asn1 }: typeof Forge = createRequire(import.meta.url)('node-forge');
+  let list: Field;
+  try {
+    list = asn1.fromDer(der.toString('binary'));
+  } catch (error) {
+    throw new Error('is not a revocation list, or is truncated', { cause: error });
+  }
+  const fields = fieldsOf(fieldsOf(list)[0]);
+  const issuedAt = fields.findIndex(({ type }) => type === asn1.Type.UTCTIME || type === asn1.Type.GENERALIZEDTIME);
   if (issuedAt === -1) throw new Error('is not a revocation list');
-  const revoked = fields.slice(issuedAt).find(({ tag }) => tag === SEQUENCE);
-  if (revoked === undefined) return [];
-  return fieldsOf(der, revoked).map((entry) => {
-    const serial = fieldAt(der, entry.start);
-    return plainSerial(der.toString('hex', serial.start, serial.end));
+  const entries = fieldsOf(fields.slice(issuedAt).find(({ type }) => type === asn1.Type.SEQUENCE));
+  return entries.map((entry) => {
+    const serial = fieldsOf(entry)[0]?.value;
+    if (typeof serial !== 'string') throw new Error('is not a revocation list: an entry has no serial number');
+    return plainSerial(Buffer.from(serial, 'binary').toString('hex'));
   });
 }
 
-function fieldsOf(der: Buffer, { start, end }: Field): readonly Field[] {
-  const fields: Field[] = [];
-  for (let at = start; at < end; at = fields.at(-1)?.end ?? end) fields.push(fieldAt(der, at));
-  return fields;
-}
-
-/** Parses the DER field at `at`. For lengths from 128, the first length byte gives the number of length bytes. */
-function fieldAt(der: Buffer, at: number): Field {
-  const first = der.readUInt8(at + 1);
-  const lengthBytes = first < 0x80 ? 0 : first - 0x80;
-  const start = at + 2 + lengthBytes;
-  const end = start + (lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes));
-  if (end > der.length) throw new Error('is not a revocation list, or is truncated');
-  return { tag: der.readUInt8(at), start, end };
+function fieldsOf(parent: Field | undefined): readonly Field[] {
+  return Array.isArray(parent?.value) ? parent.value : [];
 }

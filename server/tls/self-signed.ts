@@ -65,7 +65,7 @@ export class SelfSignedFiles {
   /** Returns undefined for a missing or corrupt pair. An I/O error or a bad CA file is no reason to replace the key. */
   #read(): Credentials | undefined {
     try {
-      return readCredentials({ ...this.#deps.settings, trustedCaFile: '', crlFile: '' });
+      return readCredentials({ ...this.#deps.settings, trustedCaFile: '' });
     } catch (error) {
       const { syscall, code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
       if (syscall !== undefined && code !== 'ENOENT') throw error;
@@ -109,7 +109,7 @@ async function generateKey(): Promise<string> {
 
 async function selfSigned(privateKey: string, hosts: readonly string[], endsAt: number): Promise<string> {
   const publicKey = createPublicKey(privateKey).export({ type: 'spki', format: 'pem' }).toString();
-  // Loaded lazily: node-forge is slow to load and is needed only here.
+  // Loaded lazily: node-forge is slow to load, and most members generate no certificate.
   const { default: forge } = await import('node-forge');
   const certificate = forge.pki.createCertificate();
   certificate.publicKey = forge.pki.publicKeyFromPem(publicKey);

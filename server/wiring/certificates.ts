@@ -6,7 +6,7 @@ import { type EndpointUrl, isSecure, isWildcard } from '../lib/endpoint-url.js';
 import type { Logger } from '../lib/logger.js';
 import { openDataDirectory } from '../storage/data-dir/data-directory.js';
 import { Certificates } from '../tls/certificates.js';
-import { peerTrustAdvisory } from '../tls/peer-trust.js';
+import { peerTrustAdvisory, sharesClientCa } from '../tls/peer-trust.js';
 import { renewalAdvisory } from '../tls/renewal.js';
 import { SelfSignedFiles } from '../tls/self-signed.js';
 import { hasTls, type TlsSettings } from '../tls/tls-settings.js';
@@ -57,14 +57,31 @@ export async function openCertificates(
   const open = (settings: TlsSettings, generated: SelfSignedFiles | undefined): Certificates =>
     new Certificates({ settings, generated, clock, logger });
   const client = isForClients ? open(clientTls, clientFiles) : undefined;
+  let peer: Certificates | undefined;
+  const close = (): void => [client, peer].forEach((certificates) => certificates?.close());
   try {
-    const peer = hasTls(peerTls) ? open(peerTls, peerFiles) : undefined;
-    const advisories = watchAdvisories(client, config.listenPeerUrls.some(isSecure) ? peer : undefined, clock, logger);
-    return { client, peer, advisories, close: () => [client, peer].forEach((certificates) => certificates?.close()) };
+    peer = hasTls(peerTls) ? open(peerTls, peerFiles) : undefined;
+    const listening = config.listenPeerUrls.some(isSecure) ? peer : undefined;
+    if (client !== undefined && listening !== undefined) guardPeerPort(client, listening);
+    return { client, peer, advisories: watchAdvisories(client, listening, clock, logger), close };
   } catch (error) {
-    client?.close();
+    close();
     throw error;
   }
+}
+
+/**
+ * Keeps the certificates of applications off the peer port for as long as it trusts their CA. Throws CertificateError if
+ * this member's own certificate would be rejected.
+ */
+function guardPeerPort(client: Certificates, peer: Certificates): void {
+  const update = (): void => {
+    peer.requiresHostCertificate = sharesClientCa(client, peer);
+  };
+  update();
+  for (const port of [client, peer]) port.onChange(update);
+  const { ownHostError } = peer;
+  if (ownHostError !== undefined) throw ownHostError;
 }
 
 /** Logs the new advisories now and after each reload. Returns a function that lists the current ones. */
@@ -75,17 +92,15 @@ function watchAdvisories(
   logger: Logger,
 ): PortCertificates['advisories'] {
   const ports = [client, peer].filter((port) => port !== undefined);
-  // Cached, because the check verifies signatures.
-  let peerTrust: Advisory | undefined;
   let logged: readonly string[] = [];
   const advisories = (): readonly Advisory[] => {
     const renewals = ports.map(({ current, settings }) =>
       renewalAdvisory(current, settings.certFile, clock.wallTime()),
     );
+    const peerTrust = client && peer && peerTrustAdvisory(client, peer);
     return [peerTrust, ...renewals].filter((advisory) => advisory !== undefined);
   };
   const update = (): void => {
-    peerTrust = client && peer && peerTrustAdvisory(client, peer);
     const texts = advisories().map(({ problem, effect, advice }) => `${problem}, so ${effect}: ${advice}`);
     for (const text of texts) if (!logged.includes(text)) logger.warn(text);
     logged = texts;

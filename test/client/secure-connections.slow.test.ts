@@ -32,7 +32,7 @@ async function serve(options: object = {}, scheme = 'https'): Promise<string> {
       'listen-peer-urls': 'http://127.0.0.1:0',
       'cert-file': member.certFile,
       'key-file': member.keyFile,
-      'trusted-ca-file': authority.certFile,
+      'trusted-ca-file': scheme === 'https' ? authority.certFile : '',
       ...options,
     }),
   );

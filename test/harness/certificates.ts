@@ -76,7 +76,7 @@ export class Authority {
   }
 
   /** Adds the certificate to the revocation list in `crlFile`. */
-  revoke({ certFile }: Issued): void {
+  revoke({ certFile }: Pick<Issued, 'certFile'>): void {
     this.#openssl('ca', '-revoke', certFile);
     this.#publish();
   }

@@ -3,10 +3,11 @@
  * avoids grpc-js, whose overhead per message exceeds the cost of handling a typical message.
  */
 import { connect, isIP, type Socket } from 'node:net';
-import { connect as connectTls, type ConnectionOptions } from 'node:tls';
+import { connect as connectTls } from 'node:tls';
 import { status } from '@grpc/grpc-js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { addressOf, type EndpointUrl, isSecure, parseEndpointUrl, schemeOf } from '../../lib/endpoint-url.js';
+import type { DialTls } from '../../tls/certificates.js';
 import { dialProblem } from '../../tls/handshake-problems.js';
 import { type ResponseReader, ClientConnection } from '../http2/client-connection.js';
 import { FRAME_HEAD_BYTES } from '../http2/frames.js';
@@ -20,7 +21,7 @@ export interface DialOptions {
   /** The IP address to dial instead of resolving the host name of `url`. TLS still verifies that name. */
   readonly ip?: string | undefined;
   /** The TLS options for an `https` URL. */
-  readonly tls?: ConnectionOptions | undefined;
+  readonly tls?: DialTls | undefined;
   /** The gRPC method path: `/package.Service/Method`. */
   readonly path: string;
   readonly receiveBytesMax: number;
@@ -177,11 +178,12 @@ export class OutgoingStream implements ResponseReader {
   }
 }
 
-function dialSecurely(endpoint: EndpointUrl, dialedHost: string, tls: ConnectionOptions | undefined): Socket {
+function dialSecurely(endpoint: EndpointUrl, dialedHost: string, tls: DialTls | undefined): Socket {
   const { host, port } = endpoint;
   // SNI does not allow IP addresses.
   const name = isIP(host) === 0 ? { servername: host } : {};
-  return connectTls({ host: dialedHost, port, ...name, ...tls, ALPNProtocols: ['h2'] });
+  const socket = connectTls({ host: dialedHost, port, ...name, ...tls, ALPNProtocols: ['h2'] });
+  return socket.once('secureConnect', () => tls?.onSecure?.(socket));
 }
 
 /** Decodes a `grpc-message` header. Returns it unchanged if the remote server sent an invalid percent-encoding. */

@@ -176,7 +176,9 @@ export class Acceptor {
       socket.destroy();
       return;
     }
-    socket.on('error', () => undefined);
+    // A renegotiation could replace the checked certificate, and HTTP/2 forbids it (RFC 9113, 9.2.1). Node.js reports
+    // it as an error, but leaves the socket open.
+    socket.on('error', () => socket.destroy()).disableRenegotiation();
     pending.refusal = certificates.refusalOf(socket);
     onFirstBytes(socket, (bytes) => {
       if (pending.refusal === undefined) this.#ready(pending, socket, bytes);
@@ -189,8 +191,6 @@ export class Acceptor {
     const { onConnection, onHttp1 } = this.#deps;
     const negotiatedHttp2 = socket instanceof TLSSocket && socket.alpnProtocol === 'h2';
     if (onHttp1 === undefined || negotiatedHttp2 || firstBytes.subarray(0, HTTP2_BEGIN.length).equals(HTTP2_BEGIN)) {
-      // HTTP/2 forbids TLS renegotiation (RFC 9113, 9.2.1). Node.js reports it as an error, but leaves the socket open.
-      if (socket instanceof TLSSocket) socket.on('error', () => socket.destroy()).disableRenegotiation();
       onConnection(socket);
       return;
     }

@@ -46,7 +46,7 @@ initial-cluster-token: 1.10
 discovery:
 proxy: 'off'
 max-wals: 5
-client-transport-security:
+peer-transport-security:
   cert-file:
   client-cert-auth: true
   allowed-hostname: [a, b]
@@ -68,13 +68,13 @@ describe('an etcd YAML file passed to --config-file', () => {
       initialClusterToken: '1.10',
       watchProgressIntervalMs: 300_000,
       logLevel: 'debug',
-      clientTls: { requiresCallerCert: true, allowedHostnames: ['a', 'b'] },
+      peerTls: { requiresCallerCert: true, allowedHostnames: ['a', 'b'] },
     });
     expect(config.initialCluster.map(({ name }) => name).toSorted()).toEqual(['infra1', 'infra2']);
     const ignored = ['16: proxy', '17: max-wals'];
     expect(warnings).toEqual([
       ...ignored.map((option) => `${path}:${option} is an etcd option that quorate does not support: ignored`),
-      expect.stringContaining('certificates are not checked on client connections'),
+      expect.stringContaining('certificates are not checked on peer connections'),
     ]);
   });
 
@@ -101,8 +101,8 @@ it('a JSON config file may contain comments, tabs and trailing commas', () => {
 });
 
 describe('YAML 1.1 syntax in a config file', () => {
-  const tls = '  auto-tls: true\n  allowed-cn: a\n';
-  const clientSection = `listen-peer-urls: https://127.0.0.1:2\nclient-transport-security: &tls\n${tls}`;
+  const tls = '  auto-tls: true\n  trusted-ca-file: /ca.pem\n  allowed-cn: a\n';
+  const clientSection = `listen-client-urls: https://127.0.0.1:1\nlisten-peer-urls: https://127.0.0.1:2\nclient-transport-security: &tls\n${tls}`;
 
   it.each<[content: string, same: string]>([
     ['force-new-cluster: no', 'force-new-cluster: false'],
@@ -118,7 +118,7 @@ describe('YAML 1.1 syntax in a config file', () => {
     [`${clientSection}peer-transport-security: *tls`, `${clientSection}peer-transport-security:\n${tls}`],
     [
       `${clientSection}peer-transport-security:\n  client-cert-auth: false\n  <<: [{ client-cert-auth: true, allowed-cn: b }, *tls]`,
-      `${clientSection}peer-transport-security:\n  auto-tls: true\n  allowed-cn: b`,
+      `${clientSection}peer-transport-security:\n  auto-tls: true\n  trusted-ca-file: /ca.pem\n  allowed-cn: b`,
     ],
   ])('treats the notation %j as equivalent to %j', (content, same) => {
     expect(load(content).config).toEqual(load(same).config);

@@ -80,8 +80,13 @@ describe('the default server configuration', () => {
 interface GoodValue {
   readonly flag: string;
   readonly value: string;
+  /** The other flags without which the option is refused. */
+  readonly needs?: readonly string[];
   readonly expected: Partial<Record<keyof ServerConfig, unknown>>;
 }
+
+const TLS = ['--listen-client-urls=https://127.0.0.1:1', '--auto-tls'];
+const CA = [...TLS, '--trusted-ca-file=/ca.pem'];
 
 const goodValues: readonly GoodValue[] = [
   { flag: 'name', value: 'm1', expected: { name: 'm1' } },
@@ -139,14 +144,15 @@ const goodValues: readonly GoodValue[] = [
   {
     flag: 'trusted-ca-file',
     value: '/ca.pem',
+    needs: TLS,
     expected: { clientTls: { trustedCaFile: '/ca.pem', requiresCallerCert: true } },
   },
   { flag: 'cors', value: 'https://A.example/,*', expected: { corsOrigins: ['https://a.example', '*'] } },
   { flag: 'host-whitelist', value: 'Etcd.example, ::1, *', expected: { hostWhitelist: ['etcd.example', '::1', '*'] } },
-  { flag: 'client-cert-auth', value: 'true', expected: { clientTls: { requiresCallerCert: true } } },
-  { flag: 'client-crl-file', value: '/crl.pem', expected: { clientTls: { crlFile: '/crl.pem' } } },
-  { flag: 'client-cert-allowed-cn', value: 'a,b', expected: { clientTls: { allowedCns: ['a', 'b'] } } },
-  { flag: 'client-cert-allowed-hostname', value: 'a', expected: { clientTls: { allowedHostnames: ['a'] } } },
+  { flag: 'client-cert-auth', value: 'true', needs: CA, expected: { clientTls: { requiresCallerCert: true } } },
+  { flag: 'client-crl-file', value: '/crl.pem', needs: CA, expected: { clientTls: { crlFile: '/crl.pem' } } },
+  { flag: 'client-cert-allowed-cn', value: 'a,b', needs: CA, expected: { clientTls: { allowedCns: ['a', 'b'] } } },
+  { flag: 'client-cert-allowed-hostname', value: 'a', needs: CA, expected: { clientTls: { allowedHostnames: ['a'] } } },
   { flag: 'auto-tls', value: 'true', expected: { clientTls: { certFile: 'data/fixtures/client/cert.pem' } } },
   { flag: 'peer-cert-file', value: '', expected: { peerTls: { certFile: '' } } },
   { flag: 'peer-key-file', value: '', expected: { peerTls: { keyFile: '' } } },
@@ -207,16 +213,16 @@ describe('valid server options', () => {
 
   it.each(goodValues)(
     '$flag = $value is accepted as a flag, an environment variable and a config file key',
-    ({ flag, value, expected }) => {
+    ({ flag, value, needs = [], expected }) => {
       const file = fileWith(JSON.stringify({ [flag]: value }));
-      expect(configOf([`--${flag}=${value}`])).toMatchObject(expected);
-      expect(configOf([], { [environmentName(flag)]: value })).toMatchObject(expected);
-      expect(configOf(['--config-file', file])).toMatchObject(expected);
+      expect(configOf([...needs, `--${flag}=${value}`])).toMatchObject(expected);
+      expect(configOf(needs, { [environmentName(flag)]: value })).toMatchObject(expected);
+      expect(configOf([...needs, '--config-file', file])).toMatchObject(expected);
     },
   );
 
-  it.each(goodValues)('--$flag $value passes the startup validation', ({ flag, value }) => {
-    expect(() => checkServerConfig(configOf([`--${flag}=${value}`]))).not.toThrow();
+  it.each(goodValues)('--$flag $value passes the startup validation', ({ flag, value, needs = [] }) => {
+    expect(() => checkServerConfig(configOf([...needs, `--${flag}=${value}`]))).not.toThrow();
   });
 
   it.each([

@@ -1,4 +1,4 @@
-/** Startup errors for unusable TLS files, and warnings for TLS options that have no effect. */
+/** Startup errors for unusable TLS files, and for TLS options that have no effect. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -54,7 +54,7 @@ describe('TLS file validation at startup', () => {
       `--peer-trusted-ca-file: ${inFolder('text')}: holds no certificate in PEM`,
     ]);
     expect(problemsOf(...flags({ ...own, 'peer-crl-file': authority.certFile }))).toEqual([
-      `--peer-crl-file: ${authority.certFile}: is not a revocation list`,
+      `--peer-crl-file: ${authority.certFile}: is not a revocation list, or is truncated`,
     ]);
     expect(problemsOf(...flags({ ...own, 'peer-crl-file': authority.crlFile }))).toEqual([]);
   });
@@ -70,33 +70,39 @@ it('conflicting TLS options are rejected at startup', () => {
   expect(problemsOf('--auto-tls', '--data-dir=:memory:')).toEqual(['--auto-tls: needs a data directory on a disk']);
 });
 
-it('certificate name allowlists and CRLs cause a warning that they have no effect without client authentication', () => {
-  const own = flags({ 'cert-file': one.certFile, 'key-file': one.keyFile });
-  const secure = ['--listen-client-urls=https://127.0.0.1:1', ...own];
-  const rule = 'no trusted CA is set, so no certificate is required';
-  const warnings = [`allowed names and revocation lists have no effect on client connections: ${rule}`];
-  for (const option of [
-    'client-cert-allowed-cn=a',
-    'client-cert-allowed-hostname=a',
-    `client-crl-file=${authority.crlFile}`,
-  ]) {
-    expect(loadConfig([...secure, `--${option}`], {})).toMatchObject({ warnings });
-    expect(loadConfig([...secure, `--${option}`, `--trusted-ca-file=${authority.certFile}`], {})).toMatchObject({
-      warnings: [],
+describe.each<[client: string, peer: string, value: () => string]>([
+  ['client-cert-auth', 'peer-client-cert-auth', () => 'true'],
+  ['client-cert-allowed-cn', 'peer-cert-allowed-cn', () => 'a'],
+  ['client-cert-allowed-hostname', 'peer-cert-allowed-hostname', () => 'a'],
+  ['client-crl-file', 'peer-crl-file', () => authority.crlFile],
+])('the restrictions --%s and --%s', (client, peer, value) => {
+  const both = (): readonly string[] => flags({ [client]: value(), [peer]: value() });
+
+  it('are refused on a TLS port without a CA', () => {
+    const files = { 'cert-file': one.certFile, 'key-file': one.keyFile };
+    const own = flags({ ...files, 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile });
+    for (const certificates of [own, ['--auto-tls', '--peer-auto-tls']]) {
+      expect(problemsOf(...SECURE, ...certificates, ...both())).toEqual([
+        expect.stringMatching(`^--${client}: needs a CA: .* Set trusted-ca-file `),
+        expect.stringMatching(`^--${peer}: needs a CA: .* Set peer-trusted-ca-file `),
+      ]);
+    }
+    const trust = flags({ 'trusted-ca-file': authority.certFile, 'peer-trusted-ca-file': authority.certFile });
+    expect(loadConfig([...SECURE, ...own, ...both(), ...trust], {})).toMatchObject({ warnings: [] });
+  });
+
+  it('are refused on a client port without TLS, and cause a warning on a peer port without TLS', () => {
+    expect(problemsOf(...both())).toEqual([expect.stringMatching(`^--${client}: has no effect.* listen-client-urls`)]);
+    expect(loadConfig(flags({ [peer]: value() }), {})).toMatchObject({
+      warnings: ['certificates are not checked on peer connections: no listen URL uses https'],
     });
-    expect(loadConfig([...secure, `--${option}`, '--client-cert-auth'], {})).toMatchObject({ warnings: [] });
-  }
+  });
 });
 
-it('certificate verification options cause a warning if no listen URL uses https', () => {
-  const rule = 'no listen URL uses https';
-  for (const option of ['client-cert-auth', 'client-cert-allowed-cn=a', `trusted-ca-file=${authority.certFile}`]) {
-    const warnings = [`certificates are not checked on client connections: ${rule}`];
-    expect(loadConfig([`--${option}`], {})).toMatchObject({ warnings });
-    expect(loadConfig([`--peer-${option.replace('client-cert-allowed', 'cert-allowed')}`], {})).toMatchObject({
-      warnings: [`certificates are not checked on peer connections: ${rule}`],
-    });
-  }
+it('--trusted-ca-file needs one TLS URL, which may be beside an http URL as in the migration to TLS', () => {
+  const files = flags({ 'cert-file': one.certFile, 'key-file': one.keyFile, 'trusted-ca-file': authority.certFile });
+  expect(problemsOf(...files)).toEqual([expect.stringContaining('--trusted-ca-file: has no effect')]);
+  expect(problemsOf(...files, '--listen-client-urls=http://127.0.0.1:1,https://127.0.0.1:2')).toEqual([]);
 });
 
 it('a configured certificate causes a warning if no listen URL uses https', () => {

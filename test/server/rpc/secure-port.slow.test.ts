@@ -169,17 +169,14 @@ it('TLS session resumption cannot bypass the client certificate check', async ()
   }
 });
 
-it('a revoked client certificate is rejected on new connections, while existing ones keep working', async () => {
+it('a revoked client certificate is rejected with the reason on new connections', async () => {
   const options = { 'trusted-ca-file': authority.certFile, 'client-crl-file': authority.crlFile };
   const { port, logged } = await serve(options);
   const [alice, bob] = [authority.issue('alice'), authority.issue('bob')];
-  const existing = connectHttp2(`https://localhost:${port}`, { ca: authority.cert, cert: alice.cert, key: alice.key });
-  expect(await messageOf(existing)).toBe('');
   authority.revoke(alice);
   await expect.poll(() => logged.join()).toContain('certificate files read again');
   expect(await callRange(port, authority.cert, alice)).toContain('the client certificate was revoked');
   expect(await callRange(port, authority.cert, bob)).toBe('answered');
-  expect(await messageOf(existing)).toBe('');
 });
 
 it('the client port accepts only certificates with an allowed common name or host name', async () => {

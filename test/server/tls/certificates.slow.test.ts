@@ -1,4 +1,5 @@
 /** Certificate reloading: valid new files are loaded, invalid ones are rejected, and expiry is logged. */
+import { X509Certificate } from 'node:crypto';
 import {
   copyFileSync,
   mkdirSync,
@@ -16,7 +17,7 @@ import { createConfig } from '../../../server/config/config.js';
 import { type Clock, systemClock } from '../../../server/lib/clock.js';
 import type { Logger } from '../../../server/lib/logger.js';
 import { Certificates } from '../../../server/tls/certificates.js';
-import { readCredentials } from '../../../server/tls/credentials.js';
+import { readCredentials, readRevokedSerials } from '../../../server/tls/credentials.js';
 import type { TlsSettings } from '../../../server/tls/tls-settings.js';
 import { Authority, type Issued } from '../../harness/certificates.js';
 
@@ -142,10 +143,11 @@ describe('certificate reloading', () => {
     const settings = { ...settingsOf(one.certFile, one.keyFile), [name]: file };
     for (const missing of [whole.length - 40, 12]) {
       writeFileSync(file, whole + whole.slice(0, -missing));
-      expect(() => readCredentials(settings)).toThrow(`${file}: `);
+      expect(() => [readCredentials(settings), readRevokedSerials(settings)]).toThrow(`${file}: `);
     }
     writeFileSync(file, whole + whole);
     expect(readCredentials(settings).certificate?.subject).toBe('CN=one');
+    expect(() => readRevokedSerials(settings)).not.toThrow();
   });
 
   it('keeps a valid certificate if the new one is expired or not yet valid', async () => {
@@ -168,19 +170,21 @@ describe('certificate reloading', () => {
     await expect.poll(() => nameIn(certificates)).toBe('CN=early');
   });
 
-  it('applies a new CRL even if the new certificate is unusable', async () => {
+  it.each(['has expired', 'has no matching key'])('applies a new CRL even if the new certificate %s', async (fault) => {
     const [cert, key, crl] = ['cert', 'key', 'crl'].map((name) => join(folder, name)) as [string, string, string];
     copyFileSync(one.certFile, cert);
     copyFileSync(one.keyFile, key);
     copyFileSync(authority.crlFile, crl);
     const certificates = watched(cert, key, { crlFile: crl });
-    const before = certificates.current.revoked.size;
-    authority.revoke(authority.issue('thief'));
+    const thief = authority.issue('thief');
+    authority.revoke(thief);
     copyFileSync(authority.crlFile, crl);
     const old = authority.issue('old', { fromDays: -9, toDays: -1 });
     copyFileSync(old.certFile, cert);
-    copyFileSync(old.keyFile, key);
-    await expect.poll(() => certificates.current.revoked.size).toBe(before + 1);
+    if (fault === 'has expired') copyFileSync(old.keyFile, key);
+    const presented = new X509Certificate(thief.cert).toLegacyObject();
+    const check = (): unknown => certificates.dialOptions.checkServerIdentity?.('localhost', presented)?.message;
+    await expect.poll(check).toBe('was revoked');
     expect(nameIn(certificates)).toBe('CN=one');
   });
 

@@ -11,7 +11,7 @@ import { type Logger, silentLogger } from '../../../server/lib/logger.js';
 import { startServer } from '../../../server/server.js';
 import { openCertificates, type PortCertificates } from '../../../server/wiring/certificates.js';
 import { runCtl } from '../../ctl/fake-host.js';
-import { Authority } from '../../harness/certificates.js';
+import { Authority, type IssueOptions } from '../../harness/certificates.js';
 import { freePorts } from '../../harness/ports.js';
 import { callOn } from '../rpc/call-on.js';
 
@@ -67,9 +67,10 @@ describe('the commands of the TLS page', () => {
     expect(log + doctor).not.toContain('--peer-cert-allowed-cn');
   });
 
-  it('still start members without the restriction, which name the flag in the log and in doctor', async () => {
-    const { alice, log, doctor } = await observe(members.replace(/--peer-cert-allowed-cn \S+/, ''));
-    expect(alice).toContain('UNIMPLEMENTED');
+  it('refuse it without the allowed names too, and name that flag in the log and in doctor', async () => {
+    const { alice, m2, log, doctor } = await observe(members.replace(/--peer-cert-allowed-cn \S+/, ''));
+    expect(alice).toContain('the client certificate lacks a DNS or IP subject alternative name');
+    expect(m2).toContain('UNIMPLEMENTED');
     for (const text of [log, doctor]) expect(text).toContain('set --peer-cert-allowed-cn');
   });
 });
@@ -101,8 +102,7 @@ describe('the warning about the peer port', () => {
   it.each([
     ['one CA', 1, trust(root, root)],
     ['a client CA below the peer CA', 1, trust(left, root)],
-    ['the default CAs', 1, { 'client-cert-auth': true, 'peer-client-cert-auth': true }],
-    ['allowed names that are never checked', 1, { ...trust(root), 'peer-cert-allowed-cn': 'member' }],
+    ['a peer port without a CA', 1, trust(root)],
     ['two CAs with one name', 0, trust(root, namesake)],
     ['two intermediate CAs', 0, trust(left, right)],
     ['a peer CA below the client CA', 0, trust(root, right)],
@@ -119,5 +119,30 @@ describe('the warning about the peer port', () => {
     writeFileSync(peers.certFile, peers.cert + root.cert);
     await new Promise<void>((resolve) => ports.peer?.onChange(resolve));
     expect(logged).toEqual([expect.stringContaining('--peer-cert-allowed-cn')]);
+    expect(ports.peer?.requiresHostCertificate).toBe(true);
+  });
+
+  it.each<[name: string, options: IssueOptions, problem: string]>([
+    ['is only for clients', { usage: 'clientAuth' }, 'lacks the extended key usage serverAuth'],
+    ['names no host', { san: 'URI:spiffe://a/DNS:b,email:a@b.test' }, 'lacks a DNS or IP subject alternative name'],
+  ])('becomes a refusal to start if the own certificate %s', async (_, options, problem) => {
+    const own = root.issue('own', options);
+    for (const prefix of ['peer', 'peer-client']) {
+      const files = { [`${prefix}-cert-file`]: own.certFile, [`${prefix}-key-file`]: own.keyFile };
+      const refusal = new RegExp(`own.pem: ${problem}.* --${prefix}-cert-file, set --peer-cert-allowed-cn`);
+      await expect(open({ ...trust(root, root), ...files })).rejects.toThrow(refusal);
+      for (const wayOut of [{ ...trust(root, root), 'peer-cert-allowed-cn': 'own' }, trust(namesake, root)])
+        expect((await open({ ...wayOut, ...files })).advisories()).toEqual([]);
+    }
+  });
+
+  it('is joined by a warning for doctor when a rotation installs such a certificate', async () => {
+    const own = root.issue('rotated');
+    const files = { 'peer-client-cert-file': own.certFile, 'peer-client-key-file': own.keyFile };
+    const { peer } = await open({ ...trust(root, root), ...files });
+    peer?.advertise('peer', ['https://127.0.0.1:2']);
+    expect(peer?.warnings).toEqual([]);
+    root.issue('rotated', { usage: 'clientAuth' });
+    await expect.poll(() => peer?.warnings).toEqual([expect.stringContaining('peers reject it on new connections')]);
   });
 });

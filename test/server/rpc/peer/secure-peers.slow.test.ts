@@ -1,14 +1,14 @@
 /** Peer connections over TLS. For each certificate problem, both members log the reason. */
-import { afterEach, beforeAll, expect, it } from 'vitest';
+import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { createConfig } from '../../../../server/config/config.js';
 import type { OptionName } from '../../../../server/config/config-options.js';
-import { systemClock } from '../../../../server/lib/clock.js';
+import { type Clock, systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl, type Scheme } from '../../../../server/lib/endpoint-url.js';
 import type { Logger } from '../../../../server/lib/logger.js';
 import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js';
 import { Certificates } from '../../../../server/tls/certificates.js';
 import { Authority, type IssueOptions, type Issued } from '../../../harness/certificates.js';
-import { grpcServer } from '../server-under-test.js';
+import { grpcServer as serverUnderTest } from '../server-under-test.js';
 
 let authority: Authority;
 let other: Authority;
@@ -34,6 +34,9 @@ const withCertificate = ({ certFile, keyFile }: Issued): Options => ({
 const issued = (options: IssueOptions): Options => withCertificate(authority.issue('bad', options));
 const TRUSTED = (): Options => ({ 'peer-trusted-ca-file': authority.certFile });
 
+/** Polls the certificate files every 20 ms. */
+const quickPolls: Clock = { ...systemClock, setTimer: (callback) => systemClock.setTimer(callback, 20) };
+
 interface Side {
   readonly transport: GrpcPeerTransport;
   readonly logged: string[];
@@ -44,8 +47,8 @@ async function member(memberId: bigint, options: Options, scheme: Scheme, callee
   const log = (text: string, facts?: object): void =>
     void logged.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
   const logger: Logger = { debug: () => undefined, info: log, warn: log, error: log };
-  const { peerTls } = createConfig(options);
-  const certificates = new Certificates({ settings: peerTls, clock: systemClock, logger });
+  const { peerTls, grpcServer } = createConfig({ 'grpc-server': serverUnderTest, ...options });
+  const certificates = new Certificates({ settings: peerTls, clock: quickPolls, logger });
   const transport = new GrpcPeerTransport({
     grpcServer,
     identity: { memberId, clusterId: 7n },
@@ -178,6 +181,22 @@ it.each<[name: string, served: Scheme, dialled: Scheme, atCaller: string, atCall
     await expect.poll(() => called.logged.join('\n')).toContain(atCallee);
   },
 );
+
+describe.each(['builtin', 'grpc-js'])('a revocation with the %s transport', (transport) => {
+  it.each(['incoming', 'outgoing'])('closes an open %s peer connection', async (direction) => {
+    const shared = { ...TRUSTED(), 'grpc-server': transport };
+    const stolen = authority.issue('stolen');
+    const checking = { ...shared, ...withCertificate(good), 'peer-crl-file': authority.crlFile };
+    const thief = { ...shared, ...withCertificate(stolen) };
+    const [caller, callee] = direction === 'incoming' ? [thief, checking] : [checking, thief];
+    const called = await member(2n, callee, 'https');
+    const calling = await member(1n, caller, 'http', called.transport.listening[0]?.url);
+    await expect.poll(() => calling.transport.levelOf(2n)).toBeDefined();
+    authority.revoke(stolen);
+    await expect.poll(() => calling.logged.join('\n')).toContain('peer stream broke');
+    await expect.poll(() => calling.logged.join('\n')).toMatch(/peer not reached.*certificate was revoked/);
+  });
+});
 
 it('peers with valid certificates connect and transfer a snapshot over TLS', async () => {
   const options = { ...TRUSTED(), ...withCertificate(good), 'peer-cert-allowed-hostname': 'localhost' };

@@ -1,0 +1,69 @@
+/** Enforces the revocation list of one port, on new connections and on open ones, both incoming and outgoing. */
+import type { PeerCertificate, TLSSocket } from 'node:tls';
+import type { Logger } from '../lib/logger.js';
+import { CertificateRefusal } from './certificate-problems.js';
+import { readRevokedSerials } from './credentials.js';
+import { plainSerial } from './revocation-list.js';
+import type { TlsSettings } from './tls-settings.js';
+
+const REVOKED = 'was revoked';
+
+export class Revocations {
+  readonly #settings: TlsSettings;
+  readonly #logger: Logger;
+  /** The serial numbers of the remote chain of each open connection. The port's connection limit bounds its size. */
+  readonly #connections = new Map<TLSSocket, readonly string[]>();
+  #revoked: ReadonlySet<string> = new Set();
+  #loadedFingerprint: string | undefined;
+
+  constructor(settings: TlsSettings, logger: Logger) {
+    this.#settings = settings;
+    this.#logger = logger;
+  }
+
+  /**
+   * Reads the list if the file's `fingerprint` has changed, and closes the connections of revoked certificates. Throws
+   * CertificateError if the file is unusable, and keeps the previous list.
+   */
+  load(fingerprint: string): void {
+    if (fingerprint === this.#loadedFingerprint) return;
+    this.#revoked = readRevokedSerials(this.#settings);
+    this.#loadedFingerprint = fingerprint;
+    const refused = [...this.#connections].filter(([, serials]) => this.#includesAny(serials));
+    if (refused.length === 0) return;
+    for (const [socket] of refused) socket.destroy(new CertificateRefusal(REVOKED));
+    const fields = { crlFile: this.#settings.crlFile, connections: refused.length };
+    this.#logger.warn('closed the connections of revoked certificates', fields);
+  }
+
+  /** Returns the reason for a rejection if the certificate or one of its issuers is revoked. */
+  problemOf(presented: PeerCertificate): string | undefined {
+    return this.#includesAny(serialsOf(presented)) ? REVOKED : undefined;
+  }
+
+  /** Like `problemOf` for the remote certificate of a verified connection, which a later revocation then closes. */
+  watch(socket: TLSSocket): string | undefined {
+    if (this.#settings.crlFile === '' || !socket.authorized || socket.destroyed) return undefined;
+    let serials = this.#connections.get(socket);
+    if (serials === undefined) {
+      serials = serialsOf(socket.getPeerCertificate(true));
+      this.#connections.set(socket, serials);
+      socket.once('close', () => this.#connections.delete(socket));
+    }
+    return this.#includesAny(serials) ? REVOKED : undefined;
+  }
+
+  #includesAny(serials: readonly string[]): boolean {
+    return serials.some((serial) => this.#revoked.has(serial));
+  }
+}
+
+/** Returns the serial numbers of a certificate and of its known issuers. Without a certificate, `presented` is empty. */
+function serialsOf(presented: PeerCertificate): readonly string[] {
+  type Link = { readonly serialNumber?: string; readonly issuerCertificate?: Link };
+  const chain = new Set<Link>();
+  // A root certificate is its own issuer.
+  for (let link: Link | undefined = presented; link !== undefined && !chain.has(link); link = link.issuerCertificate)
+    chain.add(link);
+  return [...chain].flatMap(({ serialNumber }) => serialNumber ?? []).map(plainSerial);
+}
