@@ -1,6 +1,5 @@
 /** Writes backups to files, pipes and stdout, and reads them back. */
 import { constants, createWriteStream, fstatSync, openSync, type Stats, statSync } from 'node:fs';
-import { open, rename, rm } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -8,14 +7,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createGzip } from 'node:zlib';
 import type { Backup } from '@quorate/client';
 import { decompressed, openSource } from '#common/platform/backup-stream.js';
+import { replaceFileWith } from '#common/platform/replace-file.js';
 import { exitCodes } from '../core/exit.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
 import { type BackupInfo, BackupVerifier } from './backup-format.js';
 
 const READER_POLL_MS = 50;
-/** Only the owner may read a backup, because it holds every key and the password hashes. */
-const FILE_MODE = 0o600;
 /** Matches paths of open file descriptors, such as /dev/fd/3. They are written directly, not replaced by a rename. */
 const DESCRIPTOR_PATH = /^\/dev\/(stderr|fd\/\d+)$|^\/proc\/[^/]+\/fd\/\d+$/;
 
@@ -43,7 +41,8 @@ export async function saveBackup(backup: Backup, path: string, host: Host, signa
   };
   try {
     const stream = await openStream(path, host, signal);
-    return await (stream === undefined ? replaceFile(path, writeTo) : writeTo(stream));
+    if (stream !== undefined) return await writeTo(stream);
+    return await replaceFileWith(path, (file) => writeTo(sinkOf((chunk) => file.writeFile(chunk))));
   } catch (error) {
     if (!isFileError(error)) throw error;
     throw new Failure('failed', `cannot write the backup: ${error.message}`, { cause: error });
@@ -80,22 +79,6 @@ async function printChunk(host: Host, chunk: Buffer): Promise<void> {
   };
   process.once('exit', fail);
   await host.print(chunk).finally(() => process.off('exit', fail));
-}
-
-async function replaceFile<T>(path: string, write: (sink: Writable) => Promise<T>): Promise<T> {
-  const part = `${path}.part`;
-  const file = await open(part, 'w', FILE_MODE);
-  try {
-    const result = await write(sinkOf((chunk) => file.writeFile(chunk)));
-    await file.sync();
-    await file.close();
-    await rename(part, path);
-    return result;
-  } catch (error) {
-    await file.close();
-    await rm(part, { force: true });
-    throw error;
-  }
 }
 
 /** Throws Failure unless the backup is complete and intact. */

@@ -2,9 +2,10 @@
  * Reads and writes the contexts file, which holds named connection settings. It contains paths to secrets, but no
  * secrets. A file with a newer format version is refused and never modified.
  */
-import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { replaceFile } from '#common/platform/replace-file.js';
 import { Failure, messageOf, usageError } from '../core/failure.js';
 import type { Environment } from '../core/host.js';
 
@@ -54,18 +55,12 @@ export async function readContexts(file: string, warn?: (text: string) => void):
   }
 }
 
-/** Writes a temporary file and renames it, so that a crash leaves either the old or the new file. */
 export async function writeContexts(file: string, { current, byName }: Contexts): Promise<void> {
   await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-  const aside = `${file}.${process.pid}`;
   const text = JSON.stringify({ version: VERSION, current, contexts: Object.fromEntries(byName) }, undefined, 2);
   try {
-    await writeFile(aside, `${text}\n`, { mode: 0o600 });
-    // The mode of `writeFile` is reduced by the umask, and does not apply to an existing file.
-    await chmod(aside, 0o600);
-    await rename(aside, file);
+    await replaceFile(file, `${text}\n`);
   } catch (error) {
-    await rm(aside, { force: true });
     throw new Failure('failed', `cannot write the contexts: ${String(error)}`, { cause: error });
   }
 }

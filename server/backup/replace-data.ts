@@ -165,7 +165,7 @@ async function moveIn(staging: string, path: string): Promise<void> {
   }
 }
 
-/** Lists a directory without the identity file and its temporary copy. */
+/** Lists a directory without the identity file and its temporary copies. */
 async function listDataFiles(path: string): Promise<readonly string[]> {
-  return (await readdir(path)).filter((name) => name !== IDENTITY_FILE && name !== `${IDENTITY_FILE}.tmp`);
+  return (await readdir(path)).filter((name) => !name.startsWith(IDENTITY_FILE));
 }

@@ -1,18 +1,20 @@
 /** Tests the Kubernetes probes of real members: live from the start, and ready only while they can serve. */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { createDeferred } from '../../common/deferred.js';
+import { replaceFile } from '../../common/platform/replace-file.js';
 import { createConfig } from '../../server/config/config.js';
 import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
 import { systemClock } from '../../server/lib/clock.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
+
+vi.mock('../../common/platform/replace-file.js', { spy: true });
 
 const names = ['a', 'b', 'c'] as const;
 let folder: string;
@@ -104,10 +106,8 @@ it('/readyz fails as soon as the shutdown begins', async () => {
 });
 
 it('/livez fails after a disk write has hung for a minute', async () => {
-  // Opening a FIFO for writing blocks until it has a reader, which simulates a hung disk.
-  const pipe = join(folder, '0', 'identity.json.tmp');
-  mkdirSync(dirname(pipe));
-  execFileSync('mkfifo', [pipe]);
+  const write = createDeferred<void>();
+  vi.mocked(replaceFile).mockReturnValueOnce(write.promise);
   const server = start(0, 1);
   running = [];
   await expect.poll(() => statusOf(0, '/livez')).toBe(200);
@@ -121,11 +121,8 @@ it('/livez fails after a disk write has hung for a minute', async () => {
     })
     .toBe(503);
   clock.mockRestore();
-  // The start fails because a FIFO cannot be synced. Attach the handler first, since that can precede open().
-  const failure = server.catch((error: unknown) => error);
-  const reader = await open(pipe, 'r');
-  expect(String(await failure)).toContain('EINVAL');
-  await reader.close();
+  write.reject(new Error('the disk has failed'));
+  await expect(server).rejects.toThrow('the disk has failed');
 });
 
 it('a member whose metrics port is in use fails to start before it creates its data directory', async () => {

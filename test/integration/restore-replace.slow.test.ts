@@ -99,6 +99,16 @@ describe('quorate restore --replace', () => {
     expect([await valueIn(data), await valueIn(`${data}.before-restore`)]).toEqual(['saved', 'old']);
   });
 
+  it('ignores temporary files that a crash has left, as a start does', async () => {
+    const data = oldData('leftovers');
+    const engine = existsSync(join(data, 'rocksdb')) ? 'rocksdb' : 'classic-level';
+    for (const name of ['identity.json', 'revision-times', join(engine, 'CURRENT')])
+      for (const suffix of ['part', 'tmp']) writeFileSync(join(data, `${name}.${suffix}`), 'half');
+    expect(await valueIn(data)).toBe('old');
+    expect(await replace(backup, data)).toMatchObject({ reason: 'stopped', error: '' });
+    expect([await valueIn(data), await valueIn(`${data}.before-restore`)]).toEqual(['saved', 'old']);
+  });
+
   it('keeps the existing data in place if the backup is invalid', async () => {
     const data = oldData('invalid');
     expect((await replace(badBackup, data)).reason).toBe('badBackup');
@@ -182,7 +192,10 @@ describe('quorate restore and TLS', () => {
     const ports = [await freePort(), await freePort()];
     const cluster = (scheme: string): string => ports.map((port, n) => `q-${n}=${scheme}://127.0.0.1:${port}`).join();
     const flags = [`--listen-peer-urls=http://127.0.0.1:${ports[0]}`, `--initial-cluster=${cluster('http')}`];
-    expect((await runRestore(backup, '--name=q-0', `--data-dir=${dataOf('pod-0')}`, ...flags)).error).toBe('');
+    expect(
+      (await runRestore(backup, '--name=q-0', `--data-dir=${dataOf('pod-0')}`, '--wait-for-majority=false', ...flags))
+        .error,
+    ).toBe('');
     const authority = new Authority();
     const { certFile, keyFile } = authority.issue('peer');
     for (const [number, port] of ports.entries()) {

@@ -169,7 +169,7 @@ describe.each(['start', 'run'] as const)('renewal of a generated certificate (%s
 
   it('keeps the certificate if the file cannot be written, and retries', async () => {
     const member = await new Member().start(0);
-    const obstacle = `${member.certificates.settings.certFile}.tmp`;
+    const obstacle = `${member.certificates.settings.certFile}.part`;
     mkdirSync(obstacle);
     await member[step](310);
     expect([member.endDay, member.logged]).toEqual([365, ['cannot renew the self-signed certificate']]);

@@ -160,9 +160,9 @@ describe('identity.json in the data directory', () => {
     }
   });
 
-  test('is not affected by a temporary file left by a crash', async () => {
+  test.each(['part', 'tmp'])('is not affected by a .%s file left by a crash', async (suffix) => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
-    await writeFile(join(path, 'identity.json.tmp'), 'half of an iden');
+    await writeFile(join(path, `identity.json.${suffix}`), 'half of an iden');
     expect(await readIdentity(identityFile)).toBeUndefined();
     await writeIdentity(identityFile, IDENTITY);
     expect(await readIdentity(identityFile)).toEqual(IDENTITY);
