@@ -9,6 +9,7 @@ import { EngineError, engineLimits } from './engine.js';
 import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange } from './engine.js';
 import { systemErrorCode } from '../files.js';
 import { FileBinding, OPEN_OPTIONS } from './file-binding.js';
+import { openUnlessHeld } from './files/lock-file.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { bytesOfOp, fillBatch, isOneSlice } from './slices.js';
 
@@ -88,9 +89,12 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
 
   async #open(options: OpenOptions): Promise<Database> {
     const { ClassicLevel: Level } = await import('classic-level');
-    const database = new Level(this.location, { keyEncoding: 'buffer', valueEncoding: 'buffer' }) as Database;
-    await translated(database.open(options));
-    return database;
+    // The constructor opens the database too, in the next microtask.
+    return openUnlessHeld(this.location, async () => {
+      const database = new Level(this.location, { keyEncoding: 'buffer', valueEncoding: 'buffer' }) as Database;
+      await translated(database.open(options));
+      return database;
+    });
   }
 
   async #writeLarge(operations: readonly EngineOp[], sync: boolean): Promise<void> {

@@ -160,11 +160,22 @@ export class GuardedEngine implements Engine {
     await this.#queue.idle();
     await Promise.all(this.#inFlight);
     await Promise.all([...this.#iterators].map((iterator) => iterator.close()));
+    if (this.#binding.prepareWalRepair !== undefined) await this.#repairWalBeforeClose();
     await this.#binding.close();
     if (!this.#isBulkLoad || this.location === undefined) return;
     await syncFolder(this.location).catch((error: unknown) => {
       throw asEngineError(error);
     });
+  }
+
+  /** The memtable has the only copy of the writes of a damaged WAL, and the engines discard it when they close. */
+  async #repairWalBeforeClose(): Promise<void> {
+    try {
+      await this.#binding.findDamage?.();
+      if ((await this.#binding.prepareWalRepair?.()) === true) await this.#queue.enqueue([repeatedOp(0)], 0, true);
+    } catch {
+      // The engine must release its lock in any case. The next start reports the damage that remains.
+    }
   }
 
   async #track<T>(work: Promise<T>): Promise<T> {

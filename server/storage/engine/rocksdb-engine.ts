@@ -9,6 +9,7 @@ import type { EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
 import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange, Pair } from './engine.js';
 import { FileBinding, OPEN_OPTIONS } from './file-binding.js';
+import { openUnlessHeld } from './files/lock-file.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { loadedValue, storedValue } from './rocksdb-values.js';
 import { fillBatch } from './slices.js';
@@ -96,7 +97,7 @@ class RocksdbBinding extends FileBinding<Database> implements EngineBinding {
   async #open(options: OpenOptions): Promise<Database> {
     const { default: rocksdb } = await import('rocksdb');
     const database = rocksdb(this.location);
-    await call<void>((done) => database.open(options, done));
+    await openUnlessHeld(this.location, () => call<void>((done) => database.open(options, done)));
     return database;
   }
 }

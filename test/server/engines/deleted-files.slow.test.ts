@@ -135,6 +135,15 @@ describe.each([ClassicLevelEngine, ...(needsRocksdb() ? [RocksdbEngine] : [])])(
     expect(repairs).toHaveLength(1);
   });
 
+  it.each(rotations)('repairs a WAL that was %s when it is closed before the next check', async (_, cause, damage) => {
+    const { engine, folder, write, repairs, keysAfterCrash } = await open();
+    await write('l');
+    each(folder, /\.log$/, damage);
+    await engine.close();
+    expect(await keysAfterCrash()).toEqual(['k', 'l']);
+    expect(repairs).toEqual([expect.stringContaining(cause)]);
+  });
+
   it.each([100, 60_000])(
     'detects an emptied WAL whose size an unchecked write of %i bytes has restored',
     async (bytes) => {
