@@ -1,6 +1,6 @@
 /** Joins an existing cluster: a member with an empty data directory gets its id and the member list from its peers. */
 import type { ServerConfig } from '../config/config.js';
-import { UPGRADE_TOGETHER } from '../lib/feature-level.js';
+import { hasFloorRefusal } from '../lib/feature-level.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
@@ -99,8 +99,7 @@ async function pollUntilAdded(
       ...podAdvice(config.joinsByItself && descriptions.length === 0, reasons),
       ...(!hasLeader && later?.advice()),
     };
-    const needsUpgrade = reasons.some((reason) => reason.endsWith(UPGRADE_TOGETHER));
-    const message = config.joinsByItself || needsUpgrade ? 'waiting to join the cluster' : ADVICE;
+    const message = config.joinsByItself || hasFloorRefusal(reasons) ? 'waiting to join the cluster' : ADVICE;
     await wait.pause(() => logger.warn(message, { peerUrls: own, reasons, ...advice }));
   }
 }

@@ -28,11 +28,16 @@ export const FLOOR_LEVEL = 9;
 export const PREVIOUS_RELEASE = { version: '0.10', commit: '1df4142c', level: 9 } as const;
 
 /** The instruction for the operator of a cluster with a member below the floor. */
-export const UPGRADE_TOGETHER = 'stop all members, upgrade them together, and start them again';
+const UPGRADE_TOGETHER = 'stop all members, upgrade them together, and start them again';
 
 /** Returns why a member that announces `level` is refused, or undefined if it supports the floor. */
 export function floorRefusal(member: bigint, level: number): string | undefined {
   if (level >= FLOOR_LEVEL) return undefined;
   const found = `${memberName(member)} runs a release before ${PREVIOUS_RELEASE.version}.0 (feature level ${level}, at least ${FLOOR_LEVEL} is required)`;
   return `${found}, which allows no rolling upgrade to this release: ${UPGRADE_TOGETHER}`;
+}
+
+/** Whether one of the reasons why a start waits is a result of `floorRefusal`. */
+export function hasFloorRefusal(reasons: readonly string[]): boolean {
+  return reasons.some((reason) => reason.endsWith(UPGRADE_TOGETHER));
 }
