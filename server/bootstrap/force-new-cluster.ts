@@ -14,7 +14,7 @@ import type { ChangeMemberCommand, Command } from '../state/model/command.js';
 import type { StateMachine } from '../state/state-machine.js';
 import { forcedIdentity, type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
-import { forcedWrites } from './forced-state.js';
+import { forcedState } from './forced-state.js';
 import { removedError } from './removal.js';
 import { decide } from './rules/decide.js';
 
@@ -26,7 +26,7 @@ export interface ForceNewClusterDeps {
   readonly loaded: LoadedMember;
   /** The applied state. If the flag takes effect, it is outdated and must be loaded again. */
   readonly machine: StateMachine;
-  /** The wall time, from which the new fencing tokens are derived. */
+  /** The wall time, from which the new revision and fencing tokens are derived. */
   readonly nowMs: number;
   readonly isWanted: boolean;
   /** Resolves with the name of a running peer, or undefined if none responds. */
@@ -37,8 +37,7 @@ export interface ForceNewClusterDeps {
 const HOW =
   'To continue with this member alone, stop all other members, start it once without the flag, and then with it';
 const TOKENS =
-  'fencing tokens of locks continue above all earlier ones, but earlier holders can keep working for their ttl. ' +
-  'Revisions, which are the tokens of jobs and partitions, repeat if writes were lost: to raise them, back up this cluster and restore it';
+  'revisions and fencing tokens continue above all earlier ones, but earlier holders can keep working for their ttl';
 
 /**
  * Applies `--force-new-cluster` once and records that in the identity file. If the flag is left in place, later starts
@@ -78,8 +77,8 @@ function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boole
 }
 
 /**
- * Removes the other members and raises the fencing tokens, in one atomic write. No log command raises the tokens, so the
- * write also discards the log: a member of any release that joins later then receives a snapshot.
+ * Removes the other members and raises the revision and fencing tokens, in one atomic write. No log command raises them,
+ * so the write also discards the log: a member of any release that joins later then receives a snapshot.
  */
 async function saveNewCluster(
   { store, loaded, machine, nowMs, logger }: ForceNewClusterDeps,
@@ -101,12 +100,16 @@ async function saveNewCluster(
   const start = { term, index, conf: { voters: [memberId], learners: [] } };
   const data = encodeBatch(commands.map((command) => encodeCommand({ member: memberId, boot, seq: 0 }, command)));
   const entry: Entry = { kind: 'conf', ...start, data };
-  const writes = forcedWrites(machine, [...entries.slice(loaded.applied.index - logStart.index), entry], nowMs);
-  const applied = { ...start, revision: machine.revision, level: machine.level };
+  const { writes, revision } = forcedState(
+    machine,
+    [...entries.slice(loaded.applied.index - logStart.index), entry],
+    nowMs,
+  );
+  const applied = { ...start, revision, level: machine.level };
   const hardState = { term, vote: memberId, commit: index };
   // The operator accepts this member's state, and the new applied point clears a record that the state has diverged.
   await store.save({ hardState, entries: [entry], state: { writes, applied }, clusterId }, { sync: true });
   logger.warn('this member is now the only member of its cluster', { clusterId, removed: others });
-  logger.warn(TOKENS);
+  logger.warn(TOKENS, { revision });
   return { clusterId, memberId, boot, hardState, logStart: start, entries: [], applied };
 }

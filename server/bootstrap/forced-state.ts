@@ -7,13 +7,21 @@ import { isExpiring, isHeld, withLostExtensions } from '../state/model/grant-ent
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import { bumpedCounter, counterWrites, NUMBER_MAX } from '../storage/counter-bump.js';
+import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
+import { defaultBump } from '../storage/etcd-snapshot/restored-state.js';
+
+interface ForcedState {
+  readonly writes: readonly StateWrite[];
+  /** The revision after which the new cluster continues. All earlier revisions count as compacted. */
+  readonly revision: number;
+}
 
 /**
- * Applies `entries` to `machine`, and returns their writes, followed by those that restart durations and raise the fencing
- * tokens and IDs. The entries come first, because they may refer to tokens and sessions that earlier ones have created.
+ * Applies `entries` to `machine`, and returns their writes, followed by those that restart durations and raise the revision,
+ * fencing tokens and IDs. The entries come first, because they may refer to tokens and sessions that earlier ones created.
  * `machine` does not get the later writes, so the caller must load the state again.
  */
-export function forcedWrites(machine: StateMachine, entries: readonly Entry[], nowMs: number): readonly StateWrite[] {
+export function forcedState(machine: StateMachine, entries: readonly Entry[], nowMs: number): ForcedState {
   const writes = entries.flatMap(({ data, term, index }) =>
     decodeCommands(data).flatMap(({ command, stamp, caller }) => {
       if (command.kind === 'raiseLevel') checkLevel(command.level, FEATURE_LEVEL);
@@ -22,7 +30,18 @@ export function forcedWrites(machine: StateMachine, entries: readonly Entry[], n
   );
   // A counter at the limit must not prevent a recovery.
   const bumped = (last: number): number => Math.max(last, Math.min(bumpedCounter(last, nowMs), NUMBER_MAX));
-  return [...writes, ...restartedDurations(machine), ...counterWrites(machine.sessions, machine.grants.clock, bumped)];
+  const counters = counterWrites(machine.sessions, machine.grants.clock, bumped);
+  const revision = raisedRevision(machine.revision, nowMs);
+  return {
+    writes: [...writes, ...restartedDurations(machine), ...counters, { kind: 'compacted', revision }],
+    revision,
+  };
+}
+
+/** Raises the revision as a restore does. A short revision stays short, because the cluster may have Lua clients. */
+function raisedRevision(last: number, nowMs: number): number {
+  const isSmall = last <= SMALL_REVISION_MAX;
+  return Math.max(last, Math.min(last + defaultBump(last, nowMs, isSmall), NUMBER_MAX));
 }
 
 /** The lost entries may have extended an expiring lock, so its duration starts again. */

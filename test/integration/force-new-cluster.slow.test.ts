@@ -1,11 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { forceNewCluster } from '../../server/bootstrap/force-new-cluster.js';
+import { forcedState } from '../../server/bootstrap/forced-state.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { rebuildState } from '../../server/node/apply/rebuild.js';
 import { encodeCommand } from '../../server/node/codec/command-codec.js';
 import type { Entry } from '../../server/raft/types.js';
 import type { Command } from '../../server/state/model/command.js';
-import { numberAt } from '../../server/storage/data-dir/bootstrap-disks.js';
+import { StateRebuild } from '../../server/state/state-rebuild.js';
+import { numberAt, smallRevisionOf } from '../../server/storage/data-dir/bootstrap-disks.js';
 import { MemoryIdentityFile, readIdentity } from '../../server/storage/data-dir/identity.js';
 import { EngineError } from '../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
@@ -74,6 +76,23 @@ describe('--force-new-cluster', () => {
     const restart = await createMember();
     await (await restart()).force(0);
     expect((await restart()).machine.grants.clock.lastToken).toBeGreaterThan(10 ** 12);
+  });
+
+  it('continues above the revisions of lost writes, within 14 digits, and compacts the earlier history', async () => {
+    const restart = await createMember();
+    await (await restart()).force();
+    const revision = smallRevisionOf(numberAt(NOW_MS));
+    expect(revision).toBeLessThan(10 ** 14);
+    expect((await restart()).machine).toMatchObject({ revision, compactedRevision: revision });
+  });
+
+  it.each([
+    ['of 15 digits to the clock of a restore', 10 ** 14, NOW_MS, numberAt(NOW_MS)],
+    ['by 10^9 if the clock shows 1970', 5, 0, 5 + 10 ** 9],
+    ['by 10^9 if it is ahead of the clock', 10 ** 13, NOW_MS, 10 ** 13 + 10 ** 9],
+  ])('raises a revision %s', (_, revision, nowMs, expected) => {
+    const machine = new StateRebuild({ revision, compactedRevision: revision, level: 0, members: [] }).finish();
+    expect(forcedState(machine, [], nowMs).revision).toBe(expected);
   });
 
   it.each([0, 1])('raises the tokens once if the flag stays on after a crash that keeps %i writes', async (kept) => {

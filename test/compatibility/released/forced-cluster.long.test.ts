@@ -1,4 +1,4 @@
-/** `--force-new-cluster` raises the fencing tokens outside the log, and members of the previous release must get them. */
+/** `--force-new-cluster` raises the revision and fencing tokens outside the log, and members of the previous release must get them. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

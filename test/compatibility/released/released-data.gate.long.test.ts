@@ -173,8 +173,10 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         const forced = await startMember('quorate', spec, ['--force-new-cluster']);
         started.push(forced);
         await untilServing(forced, spec.endpoint);
-        const { clusterId, ...content } = await recorded(archive);
-        expect(await contentOf(spec)).toEqual({ ...content, clusterId: expect.not.stringMatching(clusterId) });
+        const { clusterId, revision, ...content } = await recorded(archive);
+        const { revision: raised, ...found } = await contentOf(spec);
+        expect(found).toEqual({ ...content, clusterId: expect.not.stringMatching(clusterId) });
+        expect(raised).toBeGreaterThan(revision);
       },
     );
 

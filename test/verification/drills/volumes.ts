@@ -6,6 +6,7 @@ import { DeleteRangeRequest, RangeRequest, RangeResponse } from '@quorate/proto/
 import { until } from '../../harness/cluster.js';
 import { RawClient } from '../../harness/raw-client.js';
 import { backUp } from '../../integration/restoring.js';
+import type { DrillContext } from './context.js';
 import type { Drill } from './drill.js';
 import type { Load } from './load.js';
 import { idOf, untilVoters } from './membership.js';
@@ -79,10 +80,7 @@ export const restoredBackup: Drill = {
     await set.scale(3);
     await set.untilReady();
     await untilVoters(set.pods);
-    for (const pod of set.pods) assert.deepEqual(await keysAt(pod.clientUrl), before, pod.name);
-    // A new workload expects an empty store.
-    await callAt(set.pod(0).clientUrl, 'DeleteRange', DeleteRangeRequest.encode(DeleteRangeRequest.fromPartial(ALL)));
-    await (await context.load()).untilWritten();
+    await resumeWorkload(context, before);
   },
 };
 
@@ -128,15 +126,14 @@ export const forceNewCluster: Drill = {
   isSmooth: false,
   async run(context) {
     const { set } = context;
-    const load = await context.begin();
-    await loseTwoVolumes(set, load);
+    const before = await loseTwoVolumes(context);
     await set.scale(1);
     await set.update(withArguments(set.spec, FORCED));
-    await load.untilWritten();
     await set.schedule(1, 2);
     await set.scale(3);
     await set.untilReady();
     await untilVoters(set.pods);
+    const load = await resumeWorkload(context, before);
     await set.update(set.spec);
     await untilVoters(set.pods);
     await load.untilWritten();
@@ -149,8 +146,7 @@ export const lateOption: Drill = {
   isSmooth: false,
   async run(context) {
     const { set } = context;
-    const load = await context.begin();
-    await loseTwoVolumes(set, load);
+    const before = await loseTwoVolumes(context);
     // Pods 1 and 2 have empty volumes and wait to join.
     await set.schedule(1, 2);
     const old = set.pod(2);
@@ -163,13 +159,27 @@ export const lateOption: Drill = {
     };
     await Promise.all([set.update(withArguments(set.spec, FORCED)), deleteFirst()]);
     await untilVoters(set.pods);
+    await resumeWorkload(context, before);
   },
 };
 
-/** Loses the volumes of pods 1 and 2, in an order that leaves pod 0 with every acknowledged write. */
-async function loseTwoVolumes(set: StatefulSet, load: Load): Promise<void> {
-  await set.lose(2);
-  await load.untilWritten();
-  await set.lose(1);
+/** Runs and checks a workload, and loses the volumes of pods 1 and 2. Returns the keys, all of which pod 0 has. */
+async function loseTwoVolumes(context: DrillContext): Promise<unknown> {
+  const { set } = context;
+  await context.begin();
+  // The check needs the history, which the recovery compacts.
+  assert.deepEqual((await context.verify()).violations, []);
+  const keys = await keysAt(set.pod(0).clientUrl);
+  await set.lose(1, 2);
   for (const number of [1, 2]) await set.loseVolume(number);
+  return keys;
+}
+
+/** Asserts that every pod of a recovered cluster has `keys`, and starts a new workload. */
+async function resumeWorkload(context: DrillContext, keys: unknown): Promise<Load> {
+  const { set } = context;
+  for (const pod of set.pods) assert.deepEqual(await keysAt(pod.clientUrl), keys, pod.name);
+  // A new workload expects an empty store.
+  await callAt(set.pod(0).clientUrl, 'DeleteRange', DeleteRangeRequest.encode(DeleteRangeRequest.fromPartial(ALL)));
+  return context.load();
 }
