@@ -23,12 +23,12 @@ const PROBE = { key: Buffer.from('health'), countOnly: true };
  * Without one, it throws Failure, or with `allowsStale` returns the voter that has applied the most.
  */
 export async function chooseBackupSource(admin: Admin, { timeout, allowsStale }: SourceOptions): Promise<BackupSource> {
-  let denial: Failure | undefined;
+  let failures: readonly Failure[] = [];
   const readFromAny = (members: readonly MemberStatus[]): Promise<BackupSource | undefined> =>
     Promise.any(
       members.map(({ endpoint }) => admin.rpc.read(KVDefinition, 'range', PROBE, { endpoint, timeout })),
     ).catch(({ errors }: AggregateError) => {
-      denial = errors.map(toFailure).find(({ exit }) => exit === 'denied');
+      failures = errors.map(toFailure);
       return undefined;
     });
   const first = await admin.maintenance.status();
@@ -40,12 +40,13 @@ export async function chooseBackupSource(admin: Admin, { timeout, allowsStale }:
     .flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
     .filter(({ header }) => header.clusterId === first.header.clusterId)
     .toSorted((a, b) => Number(a.isLearner) - Number(b.isLearner) || b.raftAppliedIndex - a.raftAppliedIndex);
-  const { endpoint } = members[0] ?? first;
+  const { endpoint, isLearner } = members[0] ?? first;
   // During an election, these reads wait for the new leader.
   const current = await readFromAny(members);
   if (current !== undefined) return current;
-  // A denied read is no evidence of a lost quorum.
-  if (denial !== undefined && !allowsStale) throw denial;
+  // A read that was denied, or that reached only learners, is no evidence of a lost quorum.
+  const refusal = failures.find(({ exit }) => exit === 'denied' || isLearner);
+  if (refusal !== undefined && !allowsStale) throw refusal;
   const problem = await describeLostQuorum(admin, endpoint, timeout);
   if (allowsStale) return { endpoint, warning: `the backup may be stale: ${problem}` };
   throw new Failure('unavailable', `no backup was saved: ${problem}`, {

@@ -29,7 +29,7 @@ const RETRY_MS = 250;
 /** A peer counts as stopped only after this time, so that members that start together find each other. */
 const ABSENT_MS = 3_000;
 const ADVICE =
-  'restore the same backup on the other members and start them, and stop all members of other clusters. To join a running cluster instead, start this member with an empty data directory';
+  'restore the same backup on the other members and start them, and stop all members of other clusters. To join a running cluster instead, start this member with an empty data directory. To serve without a majority, empty the data directory and restore with --wait-for-majority=false';
 
 export interface RestoredDeps extends PeerDeps {
   /** Deletes the engine's files. */

@@ -1,6 +1,10 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createAdmin } from '@quorate/client';
 import { expect, it, onTestFinished } from 'vitest';
 import { chooseBackupSource } from '../../ctl/inspect/backup-source.js';
+import { runCtl } from './fake-host.js';
 import { type FakeMember, FakeMembers } from './fake-members.js';
 
 async function choose(...fakes: readonly Partial<FakeMember>[]) {
@@ -30,4 +34,18 @@ it('with --allow-stale, a backup without a quorum comes from the most advanced v
     index: 1,
     warning: expect.stringMatching(/may be stale.*no leader for at least 40s/),
   });
+});
+
+it.each(['backup', 'snapshot'])('%s save without a quorum exits with 4, and keeps the file', async (group) => {
+  const members = await FakeMembers.start([{ id: 1n, name: 'm0', look: { leader: 0n } }]);
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-stale-'));
+  onTestFinished(() => {
+    members.stop();
+    rmSync(folder, { recursive: true });
+  });
+  const file = join(folder, 'nightly.db');
+  writeFileSync(file, 'newer');
+  const result = await runCtl([group, 'save', file, `--endpoints=${members.addresses.join()}`, '--timeout=60s']);
+  expect(result).toMatchObject({ code: 4, errors: expect.stringMatching(/no quorum confirmed.*--allow-stale/s) });
+  expect([readFileSync(file, 'utf8'), readdirSync(folder)]).toEqual(['newer', ['nightly.db']]);
 });

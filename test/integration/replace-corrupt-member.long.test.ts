@@ -122,6 +122,7 @@ it('the member that bootstrapped a restored cluster rejoins that cluster after i
     ...places,
     `--initial-cluster=${initialClusterOf(urls)}`,
     '--storage-engine=classic-level',
+    '--wait-for-majority=false',
   );
   expect(result).toMatchObject({ reason: 'stopped', error: '' });
   const a = await start('a');

@@ -28,6 +28,8 @@ const urls = { a: await url(), b: await url(), c: await url() };
 type Name = keyof typeof urls;
 const initialCluster = `c=${urls.c},a=${urls.a},b=${urls.b}`;
 const [backup, laterBackup] = [join(folder, 'backup.db'), join(folder, 'later.db')];
+/** For the tests in which one restored member serves alone, or would if its peers did not prevent it. */
+const NO_WAIT = '--wait-for-majority=false';
 const running: RunningServer[] = [];
 let last = { revision: 0, token: 0 };
 
@@ -147,9 +149,9 @@ it('quorate restore warns that --small-revisions has no effect if the restored r
 });
 
 it('a restored member does not join a peer that was restored from another backup or with another --bump-revision', async () => {
-  await restore('a', 'mixed');
-  await restore('b', 'mixed', laterBackup);
-  await restore('c', 'mixed', backup, '--bump-revision=0');
+  await restore('a', 'mixed', backup, NO_WAIT);
+  await restore('b', 'mixed', laterBackup, NO_WAIT);
+  await restore('c', 'mixed', backup, '--bump-revision=0', NO_WAIT);
   expect(await reasonToWait('b', 'mixed')).toContain('"a: ');
   const a = await start('a', 'mixed');
   // Only a cluster with a leader is a reason to wait.
@@ -159,10 +161,15 @@ it('a restored member does not join a peer that was restored from another backup
   expect((await callMember(a, memberList, { linearizable: false })).members).toHaveLength(1);
 });
 
+it('a restored member does not serve alone by default, and logs how to opt out', async () => {
+  await restore('a', 'alone');
+  expect(await reasonToWait('a', 'alone')).toMatch(/only 1 of 3 members.*--wait-for-majority=false/);
+});
+
 it('a restored member does not join an older cluster, even one from the same backup', async () => {
   // The old cluster needs c to keep its quorum without b. A cluster that cannot serve is no reason to wait.
   for (const name of ['a', 'b', 'c'] as const) await restore(name, 'old');
-  await restore('b', 'new');
+  await restore('b', 'new', backup, NO_WAIT);
   await callMember(await start('a', 'source'), memberList, { linearizable: true });
   expect(await reasonToWait('b', 'new')).toContain('from the same backup with the same --bump-revision');
   await stopAll();
@@ -174,7 +181,7 @@ it('a restored member does not join an older cluster, even one from the same bac
 });
 
 it('a restored member keeps the name and peer URLs given to quorate restore, even if its startup flags differ', async () => {
-  for (const name of ['a', 'b'] as const) await restore(name, 'bare');
+  for (const name of ['a', 'b'] as const) await restore(name, 'bare', backup, NO_WAIT);
   const flags = { 'initial-cluster': undefined, 'initial-advertise-peer-urls': await url() };
   const a = await start('a', 'bare');
   await expect(start('b', 'bare', {}, { ...flags, name: 'x' })).rejects.toThrow('was restored for "b"');
@@ -184,11 +191,11 @@ it('a restored member keeps the name and peer URLs given to quorate restore, eve
 });
 
 it('a restored member listed first in --initial-cluster does not serve while a listed peer runs another cluster', async () => {
-  await restore('a', 'beside');
+  await restore('a', 'beside', backup, NO_WAIT);
   await start('b', 'source');
   expect(await reasonToWait('a', 'beside')).toContain('b: belongs to another cluster');
   await stopAll();
-  await restore('b', 'beside', backup, `--initial-cluster=b=${urls.b},c=${urls.c}`);
+  await restore('b', 'beside', backup, `--initial-cluster=b=${urls.b},c=${urls.c}`, NO_WAIT);
   await start('b', 'beside');
   expect(await reasonToWait('a', 'beside')).toContain('b: belongs to another cluster');
 });
@@ -243,7 +250,7 @@ it('a member that is waiting to join a cluster returns an error when a peer requ
 });
 
 it('a restored member delays its bootstrap while a peer accepts connections but never responds', async () => {
-  await restore('a', 'mute');
+  await restore('a', 'mute', backup, NO_WAIT);
   const peer = createServer((socket) => socket.destroy());
   await once(peer.listen(Number(new URL(urls.c).port), '127.0.0.1'), 'listening');
   onTestFinished(() => void peer.close());
@@ -279,7 +286,7 @@ it('a restored member that starts late can join even if the member that bootstra
 it('every restore gets a new cluster ID that names the cluster of its backup', async () => {
   const ids: bigint[] = [];
   for (const run of ['source', 'successor', 'second-successor']) {
-    if (run !== 'source') await restore('a', run);
+    if (run !== 'source') await restore('a', run, backup, NO_WAIT);
     ids.push((await callMember(await start('a', run), memberList, { linearizable: false })).header?.clusterId ?? 0n);
     await stopAll();
   }

@@ -103,7 +103,12 @@ it(`${RESTORES} restores from backups reuse no revision or fencing token, and lo
     await Promise.all([loaded, client.close({ timeout: 1_000 })]);
 
     const flags = ['--name=a', `--initial-cluster=${initialCluster}`, `--initial-advertise-peer-urls=${urls.a}`];
-    const result = await runRestore(file, `--data-dir=${join(folder, `a${trial}`)}`, ...flags);
+    const result = await runRestore(
+      file,
+      `--data-dir=${join(folder, `a${trial}`)}`,
+      '--wait-for-majority=false',
+      ...flags,
+    );
     expect(result, label).toMatchObject({ reason: 'stopped', error: '' });
     const saved = Number(/restored revision (\d+)/.exec(result.out)?.[1]);
     a = await start('a', `a${trial}`);

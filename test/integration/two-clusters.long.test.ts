@@ -20,6 +20,7 @@ import { backUp } from './restoring.js';
 
 const root = await mkdtemp(join(tmpdir(), 'quorate-two-clusters-'));
 const backup = join(root, 'backup.db');
+const NO_WAIT = '--wait-for-majority=false';
 const machines = (context: TestContext) => machinesWith(context, backup);
 
 /** Uses Status, because a member that has just joined is still a learner, which lists no members. */
@@ -44,7 +45,7 @@ describe.concurrent('a restored cluster (provisional until a majority of its mem
   it('stops to avoid split brain if a majority of the original cluster is running', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.runOriginal();
-    await site.restore('a', [site.listed]);
+    await site.restore('a', [site.listed, NO_WAIT]);
     const a = await site.start('a');
     expect(await metrics(a.clientUrls[0])).toContain('quorate_cluster_provisional 1');
     expect(site.logs.a).toMatch(/is provisional .*failed probes: b: .*ECONNREFUSED.*; c: .*ECONNREFUSED/);
@@ -92,7 +93,7 @@ describe.concurrent('a restored cluster (provisional until a majority of its mem
 
   it('accepts writes with one of three members, and stops being provisional when a second one joins', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
-    for (const name of ['a', 'c'] as const) await site.restore(name, [site.listed]);
+    for (const name of ['a', 'c'] as const) await site.restore(name, [site.listed, NO_WAIT]);
     await write(await site.start('c'), 'provisional');
     expect(await read(await site.start('a'))).toBe('provisional');
     await site.logged('c', 'no longer provisional');
@@ -102,7 +103,7 @@ describe.concurrent('a restored cluster (provisional until a majority of its mem
 
   it('is reported as provisional in the metrics of a member that joins before there is a majority', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
-    await site.restore('a', [`${site.listed},d=${await url()},e=${await url()}`]);
+    await site.restore('a', [`${site.listed},d=${await url()},e=${await url()}`, NO_WAIT]);
     const a = await site.start('a');
     const b = await site.add('b', a);
     expect(await metrics(b.clientUrls[0])).toContain('quorate_cluster_provisional 1');
@@ -111,11 +112,11 @@ describe.concurrent('a restored cluster (provisional until a majority of its mem
   });
 });
 
-describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 }, () => {
+describe.concurrent('a restore waits for a majority by default', { timeout: 120_000 }, () => {
   it('the restored member never serves while a majority of the original cluster runs', async (context) => {
     const site = await machines(context);
     await site.runOriginal();
-    await site.restore('a', [site.listed, '--wait-for-majority']);
+    await site.restore('a', [site.listed]);
     void site.start('a');
     await site.logged('a', 'only 1 of 3 members');
     await Promise.all([site.start('b'), site.start('c')]);
@@ -127,8 +128,7 @@ describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 },
     'the cluster serves once two of its three members are restored (member list from %s)',
     async (source, context) => {
       const [{ expect }, site] = [context, await machines(context)];
-      for (const name of ['b', 'c'] as const)
-        await site.restore(name, ['--wait-for-majority', ...(source === 'DNS' ? [] : [site.listed])]);
+      for (const name of ['b', 'c'] as const) await site.restore(name, source === 'DNS' ? [] : [site.listed]);
       const flags = source === 'DNS' ? { ...ALONE, 'discovery-srv': 'example.test' } : {};
       const first = site.start('b', flags);
       await site.logged('b', 'only 1 of 3 members');
@@ -141,7 +141,7 @@ describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 },
   it('the restored member serves if it forms a majority with an empty peer that is waiting to join', async (context) => {
     const site = await machines(context);
     await site.runOriginal();
-    await site.restore('a', [site.listed, '--wait-for-majority']);
+    await site.restore('a', [site.listed]);
     await site.erase('b');
     await site.start('c');
     void site.start('b');
@@ -169,7 +169,7 @@ describe.concurrent('split-brain protection', { timeout: 120_000 }, () => {
 
   it('a member imported from etcd tolerates a stale --initial-cluster if --initial-cluster-state=existing', async (context) => {
     const site = await machines(context);
-    await site.restore('a', [site.listed], importEtcd);
+    await site.restore('a', [site.listed, NO_WAIT], importEtcd);
     const stale = `a=${site.urls.a},x=${await url()},y=${await url()}`;
     const a = await site.start('a', { 'initial-cluster': stale, 'initial-cluster-state': 'existing' });
     context.expect(await read(a)).toBe('saved');
@@ -287,8 +287,9 @@ describe.concurrent('a member on a restored volume', () => {
     await Promise.all([restoreCopy(), site.erase('b')]);
 
     const forced = await site.start('a', { 'force-new-cluster': true });
-    await site.logged('a', 'fencing tokens of locks continue above');
-    const { token } = await writeUnderLock(forced);
+    await site.logged('a', 'fencing tokens continue above');
+    const { token, revision } = await writeUnderLock(forced);
+    expect(revision).toBeGreaterThan(lost.revision);
     expect(token).toBeGreaterThan(lost.token);
     expect(await writeUnderLock(await site.add('b', forced))).toMatchObject({ token: token + 1 });
 
@@ -298,7 +299,7 @@ describe.concurrent('a member on a restored volume', () => {
     await site.restore('a', [], restore, file);
     const restored = await writeUnderLock(await site.start('a', ALONE));
     expect(restored.token).toBeGreaterThan(token + 1);
-    expect(restored.revision).toBeGreaterThan(lost.revision + 10 ** 9);
+    expect(restored.revision).toBeGreaterThan(revision + 10 ** 9);
   });
 
   it('stays out with a newer copy than the majority, until the operator chooses its history', async (context) => {

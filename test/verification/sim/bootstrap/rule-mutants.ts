@@ -8,7 +8,7 @@ interface RuleMutant extends Replacement {
   readonly violation: string;
 }
 
-const MAJORITY = 'with --wait-for-majority, only one history ever accepts writes';
+const MAJORITY = 'by default, only one history ever accepts writes';
 const DOCUMENTED = 'the documented procedures end with all members in one cluster';
 const ETCD = "etcd's procedure forms one cluster in every start order";
 const INTACT = 'a restored member gives way to an intact majority';

@@ -43,8 +43,12 @@ export const SCENARIOS = {
       allOf('restored alone'),
     ],
   },
-  'with --wait-for-majority, only one history ever accepts writes': {
-    setups: anyOf('empty', 'intact', MAJORITY),
+  'by default, only one history ever accepts writes': {
+    setups: [
+      ...anyOf('empty', 'intact', MAJORITY),
+      ...ordersOf('restored alone for a majority', 'intact', 'intact'),
+      ...ordersOf('imported for a majority', 'intact', 'intact'),
+    ],
     always: oneHistory,
   },
   'the documented procedures end with all members in one cluster': {
@@ -54,6 +58,9 @@ export const SCENARIOS = {
       ...ordersOf('intact', 'intact', 'empty'),
       ...ordersOf('restored', 'empty', 'empty'),
       ...ordersOf('restored alone', 'empty', 'empty'),
+      ...ordersOf('restored alone for a majority', 'empty', 'empty'),
+      allOf('restored alone for a majority'),
+      allOf('imported for a majority'),
       allOf('intact'),
     ],
     always: oneHistory,

@@ -17,13 +17,15 @@ export type Decide = typeof realDecide;
 /** Removal and forced recovery have their own model, in lifetime.ts. */
 type Decision = Exclude<AnyDecision, StartDecision>;
 
-/** How each restored disk differs from one that `quorate restore --initial-cluster=a,b,c` wrote. */
+/** How each restored disk differs from one that `quorate restore --initial-cluster=a,b,c --wait-for-majority=false` wrote. */
 const RESTORES = {
   restored: {},
   'restored for a majority': { waitsFor: 'majority' },
   'restored from another backup': { restoreId: 'restore-other' },
   'restored alone': { waitsFor: 'none', others: [], restoreId: 'restore-alone' },
   'restored and started alone': { waitsFor: 'none', others: [], restoreId: 'restore-alone' },
+  'restored alone for a majority': { waitsFor: 'majority', others: [], restoreId: 'restore-alone' },
+  'imported for a majority': { isImport: true, waitsFor: 'majority', restoreId: 'restore-import' },
   imported: { isImport: true, restoreId: 'restore-import' },
   'imported alone': { isImport: true, waitsFor: 'none', others: [], restoreId: 'restore-alone' },
 } satisfies Record<string, Partial<PendingRestore>>;
