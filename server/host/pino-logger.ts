@@ -1,11 +1,12 @@
 /**
  * Implements Logger with pino: JSON lines, or short readable lines for a terminal. 64-bit ids are written as hex
- * strings, because JSON numbers would round them. Field values are escaped, so that a key or user name cannot forge a
- * line or move the terminal's cursor.
+ * strings, because JSON numbers would round them. Control characters are escaped, so that a key or user name cannot forge
+ * a line or move the terminal's cursor.
  */
 import { constants, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { pino, type DestinationStream } from 'pino';
+import { escapeJson, oneLine } from '#common/control-characters.js';
 import type { LogFields, Logger } from '../lib/logger.js';
 import { messageOf } from '../lib/quorate-error.js';
 
@@ -94,7 +95,8 @@ function outputTo(descriptor: number, isTerminal: boolean): LogOutput {
 
 export function createLogger(level: LogLevel, ...outputs: readonly LogOutput[]): ProcessLogger {
   const stream: DestinationStream = {
-    write: (line) => outputs.forEach((output) => output.write(output.isTerminal ? readableLine(line) : line)),
+    write: (line) =>
+      outputs.forEach((output) => output.write(output.isTerminal ? readableLine(line) : escapeJson(line))),
   };
   const log = pino(
     {
@@ -136,17 +138,13 @@ function plainValue(value: unknown): unknown {
 /** Converts pino's JSON line to `12:34:56.789 INFO  message key="value"`. */
 function readableLine(line: string): string {
   const { time, level, msg, ...fields }: Record<string, unknown> = JSON.parse(line);
-  const shown = Object.entries(fields).map(([key, value]) => ` ${key}=${printable(value)}`);
-  return `${String(time).slice(11, 23)} ${String(level).toUpperCase().padEnd(5)} ${String(msg)}${shown.join('')}\n`;
+  const shown = Object.entries(fields).map(([key, value]) => ` ${oneLine(key)}=${printable(value)}`);
+  return `${String(time).slice(11, 23)} ${String(level).toUpperCase().padEnd(5)} ${oneLine(String(msg))}${shown.join('')}\n`;
 }
 
 /** Formats a field for a terminal, escaping control characters. Only stack traces keep their line breaks. */
 function printable(value: unknown): string {
-  if (typeof value !== 'object' || value === null || !('stack' in value)) return escapeControls(JSON.stringify(value));
-  const stack = String(value.stack).split('\n').map(escapeControls).join('\n    ');
+  if (typeof value !== 'object' || value === null || !('stack' in value)) return escapeJson(JSON.stringify(value));
+  const stack = String(value.stack).split('\n').map(oneLine).join('\n    ');
   return 'cause' in value ? `${stack}\n    caused by: ${printable(value.cause)}` : stack;
-}
-
-function escapeControls(text: string): string {
-  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -12,8 +12,8 @@ export interface AuditedCall {
   /** The authenticated user's name, or '' if the client is not authenticated. */
   readonly user: string;
   readonly credentials: Credentials;
-  /** For an action of the web console or the REST API: the object that it applies to. */
-  readonly target?: string;
+  /** The object that the call applies to. Absent if the call applies to the whole member or cluster. */
+  readonly target?: string | undefined;
 }
 
 export function audit(logger: Logger, { path, user, credentials, target }: AuditedCall, outcome: string): void {

@@ -16,6 +16,7 @@ import type { Member, RequestOptions } from '../../member/member.js';
 import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, NOBODY } from '../../state/model/caller.js';
 import { audit } from '../../member/auth/audit.js';
+import { auditTargetOf } from './audit-target.js';
 import { type MethodRegistry, methodPath } from './registry.js';
 import { decodeMessage, encodeMessage, type MessageType } from '../framing/codec.js';
 import { wireStatusOf, type WireStatus } from './errors.js';
@@ -153,9 +154,13 @@ export class UnaryCalls {
     }
     let encoded: Buffer;
     let user = '';
+    let target: string | undefined;
     const memory = new RequestMemory(limiter.heap, traits.canWait === true ? 'low' : undefined);
     try {
       admit(memory, call.request, traits);
+      // A denied call is audited too, so its target is read before the permission check.
+      if (served.rule === 'change')
+        target = auditTargetOf(decodeMessage(method.requestType, call.request, traits.shape));
       if (served.rule !== 'anybody') {
         caller = auth.callerOf(call.credentials);
         // Get the user name for the audit log now, because the call may invalidate the caller's own token.
@@ -169,11 +174,12 @@ export class UnaryCalls {
       context = new Context(call, caller, memory, this.#deps);
       const response = await handler(request, context);
       encoded = Buffer.isBuffer(response) ? response : encodeMessage(method.responseType, response);
-      if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, 'done');
+      if (served.rule === 'change') audit(logger, { path, user, target, credentials: call.credentials }, 'done');
     } catch (error) {
       limiter.leave(bytes + (context?.reserved ?? 0));
       const status = this.#statusOf(error, method.name, call.credentials);
-      if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, status.details);
+      if (served.rule === 'change')
+        audit(logger, { path, user, target, credentials: call.credentials }, status.details);
       return fail(status);
     } finally {
       memory.close();

@@ -40,6 +40,16 @@ describe('the JSON logger', () => {
   });
 });
 
+it.each([true, false])(
+  'the logger escapes control characters in the message and the fields (terminal: %s)',
+  (isTerminal) => {
+    const forged = 'x\n\r\u001b[2J\u009b2J\u007f\u202e';
+    const text = linesOf(isTerminal, 'info', (log) => log.warn(forged, { [forged]: [forged] }));
+    expect(text).toMatch(/^[ -~]+\n$/);
+    if (!isTerminal) expect(JSON.parse(text)).toMatchObject({ msg: forged, [forged]: [forged] });
+  },
+);
+
 describe('the terminal logger', () => {
   it('writes the time, level, message and fields on one line', () => {
     const text = linesOf(true, 'debug', (log) => log.debug('applied', { index: 7, name: 'm1' }));

@@ -1,8 +1,9 @@
-/** The user and address that the audit log records. */
+/** The user and target that the audit log records. */
 import { AuthDefinition, AuthUserChangePasswordRequest } from '@quorate/proto/etcd/auth.js';
 import { expect, it } from 'vitest';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { auditTargetOf } from '../../../server/rpc/call/audit-target.js';
 import { TestServer } from './test-server.js';
 import { header } from './fake-member.js';
 import { openAuth } from './open-auth.js';
@@ -31,5 +32,19 @@ it.each([
   const request = AuthUserChangePasswordRequest.fromPartial({ name: 'root', password: 'new' });
   await fixture.call(AuthDefinition, userChangePassword, request).catch(() => undefined);
   await fixture.close();
-  expect(audited).toMatchObject([{ call: '/etcdserverpb.Auth/UserChangePassword', user: 'root', outcome }]);
+  expect(audited).toMatchObject([
+    { call: '/etcdserverpb.Auth/UserChangePassword', user: 'root', target: 'name="root"', outcome },
+  ]);
+});
+
+it.each([
+  [{ name: 'alice', password: 'secret', hashedPassword: 'secret' }, 'name="alice"'],
+  [{ user: 'alice', role: 'a" role="b' }, 'user="alice" role="a\\" role=\\"b"'],
+  [{ name: 'reader', perm: { key: Buffer.from('a'), rangeEnd: Buffer.alloc(0) } }, 'name="reader" key="a"'],
+  [{ ID: 0xabn, peerURLs: ['http://a:2380'] }, 'ID="ab" peerURLs="http://a:2380"'],
+  [{ name: Buffer.from('mutex/a'), token: 7n }, 'name="mutex/a"'],
+  [{ name: 'a'.repeat(1_000) }, `name="${'a'.repeat(256)}"`],
+  [{}, undefined],
+])('the audit target has only the identifying fields of a request (%#)', (request, target) => {
+  expect(auditTargetOf(request)).toBe(target);
 });
