@@ -1,5 +1,6 @@
 /** Converts between a response and the JSON record that is stored under its idempotency key. */
 import { isUtf8 } from 'node:buffer';
+import { MIMEType } from 'node:util';
 import zlib from 'node:zlib';
 import { isCredential, RESULT_HEADERS, TRANSPORT_HEADER } from './header-kinds.js';
 
@@ -45,7 +46,6 @@ export const BODY_BYTES_MAX = 65_536;
 const HEADERS_LENGTH_MAX = 65_536;
 /** Bounds the time for which decompressing a stored body blocks the event loop. */
 const DECODED_BYTES_MAX = 4 * 1_024 * 1_024;
-const BINARY_TYPE = /^(application\/octet-stream|audio\/|image\/(?!svg)|video\/)/;
 const DECODERS = new Map<unknown, typeof zlib.gunzipSync | undefined>([
   ['gzip', zlib.gunzipSync],
   ['deflate', zlib.inflateSync],
@@ -107,5 +107,16 @@ export function decompress(response: RawResponse): RawResponse {
 export function toPayload({ headers, body }: RawResponse): string | Buffer | undefined {
   const type = headers['content-type'];
   if (body.length === 0 && type === undefined) return undefined;
-  return isUtf8(body) && !BINARY_TYPE.test(String(type)) ? body.toString() : body;
+  return isUtf8(body) && !isBinary(String(type)) ? body.toString() : body;
+}
+
+function isBinary(contentType: string): boolean {
+  try {
+    const { type, essence } = new MIMEType(contentType);
+    if (type === 'image') return essence !== 'image/svg+xml';
+    return type === 'audio' || type === 'video' || essence === 'application/octet-stream';
+  } catch {
+    // The type is absent or malformed.
+    return false;
+  }
 }

@@ -6,6 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { parseCookie, stringifySetCookie } from 'cookie';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { CONSOLE_CODE_BYTES } from '../../lib/memory-budget.js';
@@ -99,7 +100,7 @@ export class ConsoleHttp {
     // The body is read first, so that slow senders cannot use up REQUESTS_MAX.
     const params = parsed(await readBody(request, BODY_BYTES_MAX, this.#deps), this.#deps.heap);
     if (kind === 'login') return this.#login(exchange, params);
-    if (kind === 'logout') return this.#setCookie(exchange, '; Max-Age=0');
+    if (kind === 'logout') return this.#setCookie(exchange, '', { maxAge: 0 });
     const member = this.#deps.open(this.#tokenOf(request), socket);
     const access = { ...member, readOnlyReason: this.#readOnlyReason(request, member.user) };
     const pool = kind === 'view' ? 'view' : 'action';
@@ -140,17 +141,17 @@ export class ConsoleHttp {
   }
 
   /** Without a `Path`, the browser sends the cookie only to the API, wherever a proxy has mounted it. */
-  #setCookie({ request, response }: Exchange, value: string): ConsoleReply {
+  #setCookie({ request, response }: Exchange, value: string, lifetime: { maxAge?: number } = {}): ConsoleReply {
     const isSecure = request.socket instanceof TLSSocket || request.headers.origin?.startsWith('https:') === true;
     response.setHeader(
       'set-cookie',
-      `${this.#cookie}=${value}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`,
+      stringifySetCookie(this.#cookie, value, { ...lifetime, httpOnly: true, sameSite: 'strict', secure: isSecure }),
     );
     return { status: 200, body: {} };
   }
 
   #tokenOf({ headers }: IncomingMessage): string | undefined {
-    return new RegExp(`(?:^|;\\s*)${this.#cookie}=([\\w.-]+)`).exec(headers.cookie ?? '')?.[1];
+    return parseCookie(headers.cookie ?? '')[this.#cookie] || undefined;
   }
 }
 

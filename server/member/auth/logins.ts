@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import { LruMap } from '../../lib/lru-map.js';
+import { createLruCache } from './lru-cache.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { UserRecord } from '../../state/model/auth-records.js';
@@ -46,9 +46,9 @@ export class Logins {
   /** A random secret that signs the keys of the login caches, so that the keys are useless outside this process. */
   readonly #key: string;
   /** Recent successful logins: maps the signature of (user, hash, password) to the time when the entry expires. */
-  readonly #valid = new LruMap<string, number>(CACHED_MAX);
+  readonly #valid = createLruCache<number>(CACHED_MAX);
   /** Recent failed logins. Repeating a wrong password is not guessing, so it counts once toward the rate limit. */
-  readonly #invalid = new LruMap<string, number>(CACHED_MAX);
+  readonly #invalid = createLruCache<number>(CACHED_MAX);
   /** Password checks in progress, by the signature of (user, hash, password). */
   readonly #checks = new Map<string, SharedCheck>();
   /** A dummy hash for unknown users, so that response time does not reveal which user names exist. */

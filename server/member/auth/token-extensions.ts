@@ -1,5 +1,5 @@
 /** Records how far their uses, on this member or on its peers, have extended auth tokens beyond their signed expiry. */
-import { LruMap } from '../../lib/lru-map.js';
+import { createLruCache } from './lru-cache.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
 
 export interface TokenExtension {
@@ -18,8 +18,8 @@ export function hasExpired(expiresAt: number, timeMs: number): boolean {
 }
 
 export class TokenExtensions {
-  readonly #all = new LruMap<string, TokenExtension>(EXTENSIONS_MAX);
-  #unsent = new LruMap<string, TokenExtension>(EXTENSIONS_MAX);
+  readonly #all = createLruCache<TokenExtension>(EXTENSIONS_MAX);
+  #unsent = createLruCache<TokenExtension>(EXTENSIONS_MAX);
 
   /** Returns 0 for a token without an extension. */
   expiryOf(id: string): number {
@@ -37,14 +37,14 @@ export class TokenExtensions {
     for (const one of extensions) if (one.expiresAt > this.expiryOf(one.id)) this.#all.set(one.id, one);
   }
 
-  /** Returns the extensions that `add` has recorded since the last call. */
+  /** Returns the extensions that `add` has recorded since the last call, least recently used first. */
   takeUnsent(): TokenExtension[] {
-    const unsent = [...this.#unsent.values()];
-    this.#unsent = new LruMap(EXTENSIONS_MAX);
+    const unsent = [...this.#unsent.values()].toReversed();
+    this.#unsent = createLruCache(EXTENSIONS_MAX);
     return unsent;
   }
 
   unexpired(timeMs: number): TokenExtension[] {
-    return [...this.#all.values()].filter(({ expiresAt }) => !hasExpired(expiresAt, timeMs));
+    return [...this.#all.values()].toReversed().filter(({ expiresAt }) => !hasExpired(expiresAt, timeMs));
   }
 }

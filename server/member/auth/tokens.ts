@@ -3,7 +3,7 @@
  * clock, and is signed with a replicated key. As in etcd, each use extends its life. token-sharing.ts passes the
  * extensions to the other members.
  */
-import { LruMap } from '../../lib/lru-map.js';
+import { createLruCache } from './lru-cache.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { UserRecord } from '../../state/model/auth-records.js';
 import type { AuthView } from '../../state/auth/auth-table.js';
@@ -43,7 +43,7 @@ const FORM = /^([0-9a-z]{1,11})\.([0-9a-z]{1,11})\.([\w-]{43})$/;
 export class Tokens implements TokenScheme {
   readonly extensions = new TokenExtensions();
   readonly #deps: TokensDeps;
-  readonly #known = new LruMap<string, Known>(KNOWN_MAX);
+  readonly #known = createLruCache<Known>(KNOWN_MAX);
 
   constructor(deps: TokensDeps) {
     this.#deps = deps;

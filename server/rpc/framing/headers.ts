@@ -2,6 +2,7 @@
 
 export type CallHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
+/** Runs for every call, so it compares a prefix: `MIMEType` takes ten times as long. */
 export function hasGrpcContentType({ 'content-type': type }: CallHeaders): boolean {
   return typeof type === 'string' && type.startsWith('application/grpc');
 }
