@@ -1,5 +1,6 @@
 /** The gateway's error responses. They carry the text twice: clients of etcd read either `error` or `message`. */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
+import { escapeJson } from '#common/control-characters.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf } from '../../rpc/call/in-process.js';
 import { BadBody } from '../body.js';
@@ -19,7 +20,7 @@ export function toGatewayFailure(error: unknown): Failure {
 
 export function fail(exchange: Exchange, failure: Failure): void {
   const { code, http } = statusCodes[failure.name];
-  const body = JSON.stringify({ error: failure.text, message: failure.text, code });
+  const body = escapeJson(JSON.stringify({ error: failure.text, message: failure.text, code }));
   const answer = { status: http, type: JSON_TYPE, body };
   // If the request is incomplete, stop reading it: the rest is of no use.
   if (exchange.request.complete) reply(exchange, answer, trailers(failure));
@@ -37,7 +38,7 @@ export function failStream(exchange: Exchange, failure: Failure): void {
 export function streamFailure({ name, text: message }: Failure): string {
   const { code, http } = statusCodes[name];
   const error = { grpc_code: code, code, http_code: http, http_status: STATUS_CODES[http] ?? '', message };
-  return JSON.stringify({ error });
+  return escapeJson(JSON.stringify({ error }));
 }
 
 /** Returns Quorate's error trailers as HTTP headers, with the gateway's `grpc-metadata-` prefix. */

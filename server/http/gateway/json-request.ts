@@ -1,7 +1,7 @@
 /**
  * Converts a JSON gateway request to an encoded protobuf message. As in etcd, field names may be the .proto names or
- * camelCase, unknown fields are ignored, and bytes are base64. A 64-bit integer may be a string or a number and keeps
- * all its digits, because some clients send IDs back as JSON numbers.
+ * camelCase, unknown fields are ignored, and bytes are base64. Unlike in etcd, a misspelled field is refused. A 64-bit
+ * integer may be a string or a number and keeps all its digits, because some clients send IDs back as JSON numbers.
  */
 import {
   type DescField,
@@ -12,6 +12,7 @@ import {
   ScalarType,
   toBinary,
 } from '@bufbuild/protobuf';
+import leven from 'leven';
 import { messageOf } from '../../lib/quorate-error.js';
 import { HeapAccount } from '../../lib/heap-account.js';
 import { assertRoomToParse } from '../json-room.js';
@@ -39,6 +40,10 @@ const DIGITS = '#';
  */
 const DEPTH_MAX = 50;
 
+/** The number of characters, apart from case and separators, in which a misspelled name differs from its field. */
+const TYPOS_MAX = 1;
+const QUOTED_LENGTH_MAX = 100;
+
 /** Converts JSON to an encoded message. An empty text is an empty message. Throws BadJson or TOO_MANY_REQUESTS. */
 export function messageFromJson(type: DescMessage, text: string, heap = new HeapAccount()): Uint8Array {
   assertRoomToParse(text, heap);
@@ -49,6 +54,7 @@ export function messageFromJson(type: DescMessage, text: string, heap = new Heap
   }
 }
 
+/** The library `lossless-json` would take 30 times as long for a large value, and 30 bytes of heap per character. */
 function parse(text: string): JsonValue {
   const json = JSON.parse(text) as JsonValue;
   if (!LONG_NUMBER_HINT.test(text)) return json;
@@ -73,12 +79,39 @@ function refuseRoundedRevision({ name }: DescField, text: string): void {
 function knownFields(type: DescMessage, json: JsonValue, depth = 0): JsonValue {
   if (!isObject(json)) return json;
   if (depth > DEPTH_MAX) return {};
-  const known = Object.entries(json).flatMap(([name, value]) => {
+  const known: JsonObject = {};
+  const unknown: string[] = [];
+  for (const [name, value] of Object.entries(json)) {
     const field = type.fields.find((one) => one.name === name || one.jsonName === name);
+    if (field === undefined) unknown.push(name);
     // A null field is treated as absent.
-    return field === undefined || value === null ? [] : [[name, normalizeField(field, value, depth)] as const];
-  });
-  return Object.fromEntries(known);
+    else if (value !== null) known[name] = normalizeField(field, value, depth);
+  }
+  if (unknown.length > 0) refuseMisspellings(type, known, unknown);
+  return known;
+}
+
+/** Throws if an unknown name resembles an absent field. Without `compare`, for example, a transaction always writes. */
+function refuseMisspellings(type: DescMessage, known: JsonObject, unknown: readonly string[]): void {
+  const absent = type.fields
+    .filter(({ name, jsonName }) => !(name in known || jsonName in known))
+    .map(({ name }) => ({ name, letters: lettersOf(name) }));
+  for (const given of unknown) {
+    const letters = lettersOf(given);
+    const meant = absent.find(
+      (field) =>
+        Math.abs(field.letters.length - letters.length) <= TYPOS_MAX && leven(field.letters, letters) <= TYPOS_MAX,
+    );
+    if (meant !== undefined)
+      throw new BadJson(
+        `${type.name} has no field "${given.slice(0, QUOTED_LENGTH_MAX)}": write "${meant.name}", or remove it`,
+      );
+  }
+}
+
+/** Returns a field name in lowercase and without separators. */
+function lettersOf(name: string): string {
+  return name.toLowerCase().replaceAll(/[-_.\s]/g, '');
 }
 
 function normalizeField(field: DescField, value: JsonValue, depth: number): JsonValue {

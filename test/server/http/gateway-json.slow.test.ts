@@ -67,6 +67,32 @@ describe('JSON gateway request parsing', () => {
       expect(send(exact)).toContain(`"${Number(exact)}"`);
   });
 
+  it.each([
+    ['kv/txn', '{"compares":[]}', 'TxnRequest has no field "compares": write "compare"'],
+    ['kv/txn', '{"compare":null,"Compare":[]}', 'write "compare"'],
+    ['kv/txn', '{"compare":[{"mod-revision":1}]}', 'write "mod_revision"'],
+    ['kv/txn', '{"failure":[{"request_txn":{"success":[{"request_put":{"leas":1}}]}}]}', 'write "lease"'],
+    ['kv/deleterange', '{"RANGE_AND":"YQ=="}', 'write "range_end"'],
+    ['lease/grant', '{"ttl":5}', 'write "TTL"'],
+    ['lease/keepalive', '{"id":5}', 'write "ID"'],
+    ['watch', '{"create_request":{"startrevision":5}}', 'write "start_revision"'],
+  ])('rejects a request to %s with the misspelled field in %s', (path, body, advice) => {
+    expect(() => read(`/v3/${path}`, body)).toThrow(advice);
+  });
+
+  it('ignores a name that resembles a present field, or that differs in two characters', () => {
+    const request = { rangeEnd: 'YQ==', range_ends: 1, limited: 1 };
+    expect(read('/v3/kv/range', request)).toEqual({ range_end: 'YQ==' });
+  });
+
+  it('accepts the mixed spellings of a conditional write by APISIX', () => {
+    const compare = [{ key: 'YQ==', target: 'CREATE', createRevision: 0 }];
+    expect(read('/v3/kv/txn', { compare, success: [{ requestPut: { key: 'YQ==', prev_kv: true } }] })).toEqual({
+      compare: [{ key: 'YQ==', target: 'CREATE', create_revision: '0' }],
+      success: [{ request_put: { key: 'YQ==', prev_kv: true } }],
+    });
+  });
+
   it('accepts exponent notation in a field that is not a revision', () => {
     expect(read('/v3/kv/range', '{"limit":1e+14,"key":"1e14"}')).toEqual({ limit: '100000000000000', key: '1e14' });
   });

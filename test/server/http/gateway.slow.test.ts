@@ -339,6 +339,18 @@ describe('a WebSocket to the JSON gateway', () => {
     expect(received.at(-1)).toMatchObject({ error: { code: 3 } });
   });
 
+  it('refuses a misspelled field, as an HTTP stream does', async () => {
+    const body = JSON.stringify({ create_request: { key: base64('a'), start_revison: 1 } });
+    const message = expect.stringContaining('write "start_revision"');
+    const { socket, received } = open('/v3/watch');
+    await once(socket, 'open');
+    socket.send(body);
+    await once(socket, 'close');
+    expect(received).toMatchObject([{ error: { code: 3, message } }]);
+    const response = await member.http('/v3/watch', { method: 'POST', body });
+    expect([response.status, JSON.parse(response.body)]).toMatchObject([400, { code: 3, message }]);
+  });
+
   it('accepts the Bearer subprotocol, which carries the auth token', async () => {
     const { socket } = open('/v3/lease/keepalive', ['Bearer', 'abc.1']);
     await once(socket, 'open');
