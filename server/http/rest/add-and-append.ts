@@ -10,26 +10,21 @@ import {
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import type { Calls } from './calls.js';
-import { conditionsOf, formatEtag } from './conditions.js';
+import { formatEtag } from './conditions.js';
 import { textOrBase64Field } from './key-json.js';
 import { ttlOf, withLease } from './key-lease.js';
 import { requireKey } from './keys.js';
 import { BadRequest, type Target } from './target.js';
 
 export async function addOrAppend(exchange: Exchange, target: Target, calls: Calls, body: Buffer): Promise<void> {
-  const key = requireKey(target);
-  const { headers } = exchange.request;
-  if (conditionsOf(key, headers).length > 0 || headers['content-range'] !== undefined) {
-    throw new BadRequest('POST takes no If-Match, If-None-Match or Content-Range header');
-  }
-  if (target.has('append')) return append(exchange, target, calls, body);
+  requireKey(target);
+  if (target.flag('append')) return append(exchange, target, calls, body);
   if (!target.has('add')) throw new BadRequest('POST needs the parameter add or append: use PUT to write a value');
-  if (body.length > 0) throw new BadRequest('an addition has no body: pass the number as ?add=5');
   return add(exchange, target, calls);
 }
 
 async function add(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
-  target.allowOnly('add', 'min', 'max', 'ttl');
+  target.allowOnly('add', 'min', 'max', 'ttl', 'append');
   const key = requireKey(target);
   const [delta = 0n, min, max] = ['add', 'min', 'max'].map((name) => {
     const value = target.integer(name, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
@@ -49,7 +44,6 @@ async function add(exchange: Exchange, target: Target, calls: Calls): Promise<vo
 
 async function append(exchange: Exchange, target: Target, calls: Calls, value: Buffer): Promise<void> {
   target.allowOnly('append', 'lease', 'ttl');
-  target.word('append', ['', 'true']);
   await withLease(target, calls, async (lease) => {
     const op: RequestOp = { request: { $case: 'requestAppend', value: { prefix: requireKey(target), value, lease } } };
     const { response, headers } = await run(calls, op, []);

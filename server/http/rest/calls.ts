@@ -1,4 +1,5 @@
 /** Makes in-process calls on behalf of one REST request, and cancels them when that request ends. */
+import { oneLine } from '#common/control-characters.js';
 import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import { overheadBytes } from '../../lib/decoded-bytes.js';
 import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
@@ -122,7 +123,11 @@ export function replyWithFailure(exchange: Exchange, status: Failure): void {
   // Our own error texts already end with the detail. Those of etcd do not.
   const more = hints[code] ?? (message.endsWith(detail) ? '' : `: ${detail}`);
   const send = isStillSending(exchange.request) ? replyAndDiscardRequest : reply;
-  send(exchange, text(httpStatusOf(name, code), `${message}${more}\n`), code === '' ? {} : { 'quorate-code': code });
+  send(
+    exchange,
+    text(httpStatusOf(name, code), `${oneLine(message + more)}\n`),
+    code === '' ? {} : { 'quorate-code': code },
+  );
 }
 
 function httpStatusOf(name: Failure['name'], code: string): number {

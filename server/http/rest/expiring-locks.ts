@@ -11,7 +11,7 @@ import { text } from '../routes.js';
 import type { LockDeps } from './attempts.js';
 import { type Calls, failedWith } from './calls.js';
 import { acquireExpiring, releaseWithRetry } from './expiring-acquisition.js';
-import { assertNoForm, lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
+import { lockRequestOf, replyUnavailable, replyWithJson, unlessDelivered } from './lock-exchange.js';
 import { findHolder } from './lock-holders.js';
 import { lockName } from './lock-names.js';
 import { BadRequest, type Target } from './target.js';
@@ -39,7 +39,10 @@ export async function takeExpiring(exchange: Exchange, target: Target, calls: Ca
 export async function extendExpiring(exchange: Exchange, target: Target, calls: Calls, deps: LockDeps): Promise<void> {
   const owner = ownerOf(target);
   target.allowOnly('ttl', 'owner', 'namespace');
-  assertNoForm(exchange.request);
+  // After `curl -d ttl=600`, the holder would rely on a duration that its lock does not have.
+  const { 'content-type': type, 'content-length': length } = exchange.request.headers;
+  if (type === 'application/x-www-form-urlencoded' && length !== '0')
+    throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60');
   const name = lockName(target);
   const ttl = target.integer('ttl', 1, TTL_S_MAX);
   const durationMs = ttl === undefined ? await currentDurationMs(calls, deps, name, owner) : ttl * 1_000;

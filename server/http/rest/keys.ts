@@ -1,4 +1,5 @@
 /** The REST endpoints GET, PUT and DELETE /kv/KEY. The HTTP body is the raw value. */
+import { MIMEType } from 'node:util';
 import {
   type Compare,
   KVDefinition,
@@ -19,7 +20,7 @@ import { BadRequest, type Target } from './target.js';
 const { range, put, deleteRange, txn } = KVDefinition.methods;
 
 export async function readKey(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
-  target.allowOnly('rev');
+  target.allowOnly('rev', 'list');
   const { headers } = exchange.request;
   const revision = BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0);
   const { header, kvs } = await calls.unary(
@@ -35,17 +36,26 @@ export async function readKey(exchange: Exchange, target: Target, calls: Calls):
     exchange.response.writeHead(304, tags).end();
     return;
   }
-  const json = headers.accept?.includes(JSON_TYPE) === true;
+  const json = headers.accept?.split(',').some(acceptsJson) === true;
   const answer = json
     ? { type: JSON_TYPE, body: Buffer.concat([jsonBytes(keyJson(kv)), Buffer.from('\n')]) }
     : { type: 'application/octet-stream', body: kv.value };
   reply(exchange, { status: 200, ...answer }, { ...tags, vary: 'accept' });
 }
 
+/** Returns whether one media range of an `Accept` header requests JSON. */
+function acceptsJson(mediaRange: string): boolean {
+  try {
+    const { essence, params } = new MIMEType(mediaRange);
+    return essence === JSON_TYPE && Number(params.get('q') ?? 1) !== 0;
+  } catch {
+    // Java's default header contains the malformed range `*`.
+    return false;
+  }
+}
+
 export async function writeKey(exchange: Exchange, target: Target, calls: Calls, value: Buffer): Promise<void> {
   target.allowOnly('lease', 'ttl');
-  if (exchange.request.headers['content-range'] !== undefined)
-    throw new BadRequest('Content-Range: a value is written as a whole, not in parts');
   const key = requireKey(target);
   const compare = conditionsOf(key, exchange.request.headers);
   await withLease(target, calls, (lease) => write(exchange, calls, PutRequest.create({ key, value, lease }), compare));

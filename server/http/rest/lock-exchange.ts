@@ -1,12 +1,11 @@
 /** The parameters and responses that the REST endpoints of renewed and of expiring locks have in common. */
-import type { IncomingMessage } from 'node:http';
 import { ownCopy } from '#common/own-copy.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import type { LockRequest } from './attempts.js';
 import type { Calls } from './calls.js';
 import { lockName } from './lock-names.js';
-import { BadRequest, type Target } from './target.js';
+import type { Target } from './target.js';
 
 const TTL_S = 60;
 const WAIT_S_MAX = 86_400;
@@ -16,18 +15,11 @@ const AGENT_LENGTH_MAX = 200;
 /** Parses a POST. Throws BadRequest. */
 export function lockRequestOf({ request }: Exchange, target: Target, ttlMax: number): LockRequest {
   target.allowOnly('ttl', 'wait', 'owner', 'namespace');
-  assertNoForm(request);
   const ttl = target.integer('ttl', 1, ttlMax) ?? TTL_S;
   const wait = target.integer('wait', 0, WAIT_S_MAX) ?? 0;
   const agent = request.headers['user-agent']?.slice(0, AGENT_LENGTH_MAX) ?? 'HTTP';
   const metadata = ownCopy(Buffer.from(`${agent} at ${request.socket.remoteAddress}`));
   return { name: lockName(target), ttl, waitMs: wait * 1_000, metadata };
-}
-
-/** Throws BadRequest if the request has a form body, as `curl -d` sends it. */
-export function assertNoForm({ headers }: IncomingMessage): void {
-  if (headers['content-type'] === 'application/x-www-form-urlencoded' && headers['content-length'] !== '0')
-    throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60&wait=30');
 }
 
 /** Calls `giveUp` unless the client receives the next response, because it cannot release a lock that it does not know of. */

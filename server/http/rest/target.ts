@@ -9,6 +9,8 @@ export class BadRequest extends Error {
 export class Target {
   /** The key, prefix or lock name: the decoded path after its first segment. */
   readonly name: Buffer;
+  /** The name as the client has sent it. */
+  readonly encodedName: string;
   /** True if the query repeats a parameter with another value. The last value applies. */
   readonly hasConflictingValues: boolean;
   readonly #query: ReadonlyMap<string, Buffer>;
@@ -16,6 +18,7 @@ export class Target {
   /** `rest` is the path after its first segment. Throws BadRequest for an invalid percent-encoding. */
   constructor(rest: string, query: string) {
     this.name = decoded(rest);
+    this.encodedName = rest;
     const given = query.split('&').filter((part) => part !== '');
     const pairs = given.map((part): [string, Buffer] => {
       const [name = '', ...value] = part.split('=');
@@ -36,6 +39,14 @@ export class Target {
 
   has(name: string): boolean {
     return this.#query.has(name);
+  }
+
+  /** Returns a boolean parameter: true if it has no value, and false if it is absent. Throws BadRequest. */
+  flag(name: string): boolean {
+    const text = this.#query.get(name)?.toString() ?? 'false';
+    if (/^(|true|1)$/i.test(text)) return true;
+    if (/^(false|0)$/i.test(text)) return false;
+    throw new BadRequest(`${name}: "${text}" must be true or false`);
   }
 
   bytes(name: string): Buffer | undefined {

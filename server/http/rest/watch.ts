@@ -36,7 +36,8 @@ interface Start {
 /** Starts a watch. Rejects with BadRequest or CallFailed. */
 export async function watchKeys(exchange: Exchange, target: Target, calls: Calls, deps: WatchDeps): Promise<void> {
   target.allowOnly('prefix', 'rev', 'future');
-  const isPrefix = target.has('prefix');
+  const isPrefix = target.flag('prefix');
+  const awaitsFuture = target.flag('future');
   if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
   const last = exchange.request.headers['last-event-id']?.toString();
   if (last !== undefined && !/^\d{1,16}$/.test(last))
@@ -44,7 +45,7 @@ export async function watchKeys(exchange: Exchange, target: Target, calls: Calls
   const from = last === undefined ? BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0) : BigInt(last) + 1n;
   const key = target.name.length === 0 ? Buffer.of(0) : target.name;
   const range = { key, rangeEnd: isPrefix ? ownCopy(endOfPrefix(target.name)) : Buffer.alloc(0) };
-  const start = from === 0n || target.has('future') ? { from, needsResync: false } : await startOf(calls, key, from);
+  const start = from === 0n || awaitsFuture ? { from, needsResync: false } : await startOf(calls, key, from);
   void new KeyWatch(exchange, range, start, calls, deps);
 }
 

@@ -23,7 +23,8 @@ interface Request {
 const put = PutRequest.encode(PutRequest.create({ key: Buffer.from('k') })).finish();
 const renewal = LeaseKeepAliveRequest.encode({ ID: 7n }).finish();
 const RENEWAL_JSON = '{"ID":7}';
-const body = Buffer.from('body');
+/** Valid on every REST route, because it counts as empty. */
+const body = Buffer.from('null');
 
 const httpRequests: [string, Request][] = [
   ['REST put', { line: 'PUT /kv/k', body }],

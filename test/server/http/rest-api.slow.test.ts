@@ -423,7 +423,7 @@ describe('the REST API at /locks/{name}', () => {
   });
 
   it('acquires one name, so the lock mutex/a does not block the lock a', async () => {
-    await acquireLock('/locks/mutex/a');
+    await acquireLock('/locks/mutex%2Fa');
     expect((await send('/locks/a', 'POST')).status).toBe(200);
     expect(member.node.machine.grants.queue('a')).toBeUndefined();
   });
