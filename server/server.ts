@@ -23,7 +23,7 @@ const TEST_TIME_OPTIONS = { ...MEMORY_OPTIONS, 'heartbeat-interval': 200, 'elect
  * Starts one member in this process and resolves when it accepts requests. A failed start leaves nothing running.
  *
  * @param options The result of `createConfig`, or `{ dataDir: ':memory:' }` for a member whose data ends with it.
- * @throws `ConfigError` if an option is invalid or a data directory is misplaced. Other unknown options cause a warning.
+ * @throws `ConfigError` if an option is invalid or unknown.
  * @throws `FatalError` if the member cannot start. Its `reason` names the cause.
  * @example
  * ```ts

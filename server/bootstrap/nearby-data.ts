@@ -1,22 +1,35 @@
-/** Warns when a member starts empty one level away from a data directory, as after a change of the mount path. */
+/**
+ * Refuses a new member one level away from a data directory, as after a change of the mount path. The member would
+ * serve an empty store, without authentication, at the address where clients expect their data.
+ */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import type { Logger } from '../lib/logger.js';
-import { holdsMember, IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
+import { FatalError } from '../host/exit-codes.js';
+import { ENGINES_ON_DISK, IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
 
 const ENTRIES_MAX = 1_000;
+/** The directories in which a restore or the removal of a member leaves data that is no longer in use. */
+const LEFTOVER = /\.(before-restore|restoring|removed)$/;
 
-/** Sibling directories do not count, because the members of a local cluster usually share a parent directory. */
-export async function warnOfNearbyData(directory: string, logger: Logger): Promise<void> {
+/**
+ * Rejects with FatalError if `directory` has no member, but its parent or a subdirectory has one. Sibling directories
+ * do not count, because the members of a local cluster usually share a parent directory.
+ */
+export async function refuseNearbyData(directory: string): Promise<void> {
   const dataDir = resolve(directory);
-  if (holdsMember(dataDir)) return;
+  if (existsSync(join(dataDir, IDENTITY_FILE))) return;
+  // Opening the data directory reports a directory that cannot be read.
   const entries = await readdir(dataDir).catch(() => []);
-  const nearby = [dirname(dataDir), ...entries.slice(0, ENTRIES_MAX).map((name) => join(dataDir, name))];
-  // `holdsMember` alone would count every unreadable directory, such as lost+found.
-  const found = nearby.filter((path) => existsSync(join(path, IDENTITY_FILE)) && holdsMember(path));
+  const names = entries.filter((name) => !LEFTOVER.test(name)).slice(0, ENTRIES_MAX);
+  const found = [dirname(dataDir), ...names.map((name) => join(dataDir, name))].filter(hasMemberFiles);
   if (found.length === 0) return;
-  const message = `this member starts without data, but a directory one level away holds a member's data. To use that data, stop \
-this member and correct --data-dir or the mount path`;
-  logger.warn(message, { dataDir, found });
+  const message = `the data directory ${dataDir} holds no member, but a directory one level away does: ${found.join(', ')}. \
+To use that data, correct --data-dir or the mount path. To start a new member, choose another --data-dir, or move that data elsewhere`;
+  throw new FatalError('badDataDir', message);
+}
+
+/** The identity file alone proves nothing, because another program may use the same file name. */
+function hasMemberFiles(path: string): boolean {
+  return existsSync(join(path, IDENTITY_FILE)) && ENGINES_ON_DISK.some((engine) => existsSync(join(path, engine)));
 }

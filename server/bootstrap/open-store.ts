@@ -17,7 +17,7 @@ import type { MemberStore } from '../storage/member-store.js';
 import { openMemberStore } from '../storage/open-member-store.js';
 import { RestartCheck } from '../storage/restart-check.js';
 import { bootstrapOrJoin } from './bootstrap.js';
-import { warnOfNearbyData } from './nearby-data.js';
+import { refuseNearbyData } from './nearby-data.js';
 import type { StartContext } from './start-context.js';
 
 export interface OpenedStore {
@@ -74,8 +74,8 @@ function memoryDisk(clock: Clock): OpenedDisk {
 
 async function openDisk(config: ServerConfig, context: StartContext): Promise<OpenedDisk> {
   const { logger, clock, diskCalls: calls, dataPath } = context;
+  await calls.watch(refuseNearbyData(config.dataDir));
   const directory = await calls.watch(openDataDirectory(config.dataDir));
-  await warnOfNearbyData(directory.path, logger);
   const made = await readIdentity(directory.identityFile);
   const { engine, reason } = chooseEngine(config.storageEngine, made?.engine, thisHost());
   logger.info('storage engine', { engine, reason });

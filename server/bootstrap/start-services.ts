@@ -43,7 +43,7 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
   readonly missing: MissingMembers;
   readonly guard: SplitGuard;
   readonly health: MemberHealth;
-  /** Keeps clients out of a new cluster until authentication is enabled. Set by `--initial-root-password-file`. */
+  /** Keeps clients out until authentication is enabled. Set by `--initial-root-password-file`. */
   readonly gate: InitialRoot | undefined;
 }
 
@@ -153,7 +153,7 @@ export async function startServices(services: Services, config: ServerConfig, co
   void member.recipes.ready();
   scaleDown.begin();
   missing.start();
-  // Published URLs mark a cluster as no longer new, so they must wait for the gate.
-  publishClientUrls(context, config, member.admin, clientUrls, gate?.opened);
+  // Published URLs mark a cluster as no longer new, so they wait until the gate has classified the cluster.
+  publishClientUrls(context, config, member.admin, clientUrls, gate?.decided);
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls, consoleUrl: consoleUrlOf(config, clients) });
 }

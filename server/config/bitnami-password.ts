@@ -9,7 +9,9 @@ export const PASSWORD_VARIABLES: readonly string[] = [FILE_VARIABLE, 'ETCD_ROOT_
 export interface BitnamiPassword {
   /** Returns the password, or throws an Error if it is unusable. Absent if no variable applies. */
   readonly read?: () => string;
-  /** Why `read` throws. */
+  /** The variable that `read` uses. */
+  readonly source?: string;
+  /** Why a cluster cannot be bootstrapped with these variables. */
   readonly problem?: string;
   readonly warnings: readonly string[];
 }
@@ -22,17 +24,19 @@ export function bitnamiPassword(
   const variables = PASSWORD_VARIABLES.filter((name) => (environment[name] ?? '') !== '');
   const [source, ...unused] = ownFile === '' ? variables : ['--initial-root-password-file', ...variables];
   const warnings = unused.map((name) => `${name} is ignored, because ${source} is set`);
-  if (source === undefined && /^(no|false|0)$/i.test(environment['ALLOW_NONE_AUTHENTICATION'] ?? ''))
-    warnings.push('ALLOW_NONE_AUTHENTICATION is ignored: a new cluster requires a login only with ETCD_ROOT_PASSWORD');
+  if (source === undefined && /^(no|false|0)$/i.test(environment['ALLOW_NONE_AUTHENTICATION'] ?? '')) {
+    const advice = 'set ETCD_ROOT_PASSWORD or --initial-root-password-file, or unset ALLOW_NONE_AUTHENTICATION';
+    return { warnings, problem: `ALLOW_NONE_AUTHENTICATION forbids a cluster without a root password: ${advice}` };
+  }
   if (source === undefined || ownFile !== '') return { warnings };
 
   const value = environment[source] ?? '';
   const read = (): string => (source === FILE_VARIABLE ? readRootPassword(value) : checkedPassword(value));
   try {
     read();
-    return { read, warnings };
+    return { read, source, warnings };
   } catch (error) {
-    return { read, warnings, problem: `${source}: ${messageOf(error)}` };
+    return { read, source, warnings, problem: `${source}: ${messageOf(error)}` };
   }
 }
 

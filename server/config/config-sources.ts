@@ -9,6 +9,14 @@ import { isOptionName, optionNames, optionsSchema, type OptionName } from './con
 import { classifyEtcdOption, renamedOptions } from './etcd-options.js';
 import { readFlags, serverFlags } from './flags.js';
 import { suggestion } from './nearest-name.js';
+import { EMPTY_PASSWORD_FILE } from './root-password.js';
+import {
+  checkOwnVariables,
+  ignoredVariable,
+  isServiceVariable,
+  misspells,
+  refusedVariable,
+} from './unknown-variables.js';
 
 /** A raw option value and its source: "--name", "QUORATE_NAME" or "/etc/quorate.yml:3: name". */
 export interface GivenValue {
@@ -34,7 +42,10 @@ export interface Given {
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** The option values, errors and warnings from one source: the flags, a config file or etcd's environment. */
+const PLACEHOLDER = /\{\{.*\}\}/s;
+const UNRENDERED = 'has a {{ placeholder }} in place of its value: render the template';
+
+/** The option values, errors and warnings from one source: the flags, the variables, a config file or etcd's environment. */
 class Collection implements Settings {
   readonly values = new Map<OptionName, GivenValue>();
   readonly problems: string[] = [];
@@ -46,6 +57,10 @@ class Collection implements Settings {
    * if the option rejects `value` and accepts `canonical`: `no` is false for a boolean, but stays "no" for a name.
    */
   take(name: string, value: string | readonly string[], source: string, canonical?: string): void {
+    if ([value].flat().some((text) => PLACEHOLDER.test(text))) {
+      this.problems.push(`${source} ${UNRENDERED}`);
+      return;
+    }
     const option = isOptionName(name) ? { name } : Object.hasOwn(renamedOptions, name) && renamedOptions[name];
     if (option !== false && option !== undefined) {
       if (meansDefault(option.name, option.isDuration === true, value)) {
@@ -88,11 +103,12 @@ export function collectGiven(args: readonly string[], environment: Environment):
   const file = new Collection();
   const path = configFile || unquote(environment['QUORATE_CONFIG_FILE'] ?? '');
   if (path !== '') readFile(path, file);
+  const variables = readEnvironment(environment);
   const own = {
-    values: new Map([...file.values, ...readEnvironment(environment), ...flags.values]),
-    problems: [...flags.problems, ...file.problems],
+    values: new Map([...file.values, ...variables.values, ...flags.values]),
+    problems: [...flags.problems, ...variables.problems, ...file.problems],
     refusals: [...flags.refusals, ...file.refusals],
-    warnings: [...flags.warnings, ...file.warnings, ...unknownVariables(environment)],
+    warnings: [...flags.warnings, ...file.warnings, ...variables.warnings],
   };
   return { action, own, etcd: readEtcdEnvironment(environment, path) };
 }
@@ -118,41 +134,30 @@ function collectFlags(args: readonly string[], into: Collection): { action: Give
     else if (!serverFlags.has(name)) into.take(name, '', text);
     else if (value === undefined) into.problems.push(`${text} needs a value`);
     else if (name === 'config-file') configFile = unquote(value);
+    else if (name === 'initial-root-password-file' && unquote(value) === '')
+      into.problems.push(`${text} ${EMPTY_PASSWORD_FILE}`);
     else into.take(name, unquote(value), text);
   }
   return { action, configFile };
 }
 
 /** Reads the QUORATE_* variables. An empty variable counts as unset, so that a deployment can blank it out. */
-function readEnvironment(environment: Environment): [OptionName, GivenValue][] {
-  return optionNames.flatMap((name): [OptionName, GivenValue][] => {
+function readEnvironment(environment: Environment): Settings {
+  const own = new Collection();
+  for (const name of optionNames) {
     const source = environmentName(name);
     const value = unquote(environment[source] ?? '');
-    return value === '' ? [] : [[name, { value, source }]];
-  });
-}
-
-/** Variables of quoratectl, which a member ignores without a warning. */
-const CTL_VARIABLES = ['CONTEXT', 'ENDPOINTS', 'OUTPUT', 'PASSWORD', 'PASSWORD_FILE', 'TIMEOUT', 'USER'].map(
-  (name) => `QUORATE_${name}`,
-);
-
-/** Without QUORATE_ENDPOINTS these cause a warning: the operator may expect them to enable TLS on the member. */
-const CTL_TLS_VARIABLES = ['QUORATE_CACERT', 'QUORATE_CERT', 'QUORATE_KEY'];
-
-/** Warns of unknown QUORATE_* variables. They are not errors, because Kubernetes sets some for its Services. */
-function unknownVariables(environment: Environment): string[] {
+    if (value !== '') own.take(name, value, source);
+  }
   const known = [...optionNames, 'config-file'].map((name) => environmentName(name));
-  const ofCtl = environment['QUORATE_ENDPOINTS'] ? [...CTL_VARIABLES, ...CTL_TLS_VARIABLES] : CTL_VARIABLES;
-  return Object.keys(environment)
-    .filter((name) => /^QUORATE_(?!(SERVICE|PORT)(_|$))/i.test(name) && !known.includes(name))
-    .filter((name) => !ofCtl.includes(name))
-    .map((name) => unknownVariable(name, known));
+  const unknown = checkOwnVariables(environment, known);
+  own.problems.push(...unknown.problems);
+  own.warnings.push(...unknown.warnings);
+  return own;
 }
 
-/** Variables that Kubernetes sets for a Service named `etcd` or `etcd-*`, and that etcd's images and tools set. */
-const NOT_ETCD_SETTINGS =
-  /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$|^ETCD_(VER|VERSION|UNSUPPORTED_ARCH|LOCK_\w+)$/;
+/** Variables that etcd's images and tools set. */
+const NOT_ETCD_SETTINGS = /^ETCD_(VER|VERSION|UNSUPPORTED_ARCH|LOCK_\w+)$/;
 
 /** Reads the ETCD_* variables, and then ETCD_CONFIG_FILE, which overrides them as in etcd. */
 function readEtcdEnvironment(environment: Environment, ownConfigFile: string): Settings {
@@ -165,7 +170,10 @@ function readEtcdEnvironment(environment: Environment, ownConfigFile: string): S
     if (value === '' || PASSWORD_VARIABLES.includes(variable)) continue;
     if (name === 'config-file') path = value;
     else if (name !== undefined) etcd.take(name, value, variable);
-    else if (!NOT_ETCD_SETTINGS.test(variable)) etcd.warnings.push(unknownVariable(variable, [...flagOf.keys()]));
+    else if (misspells(variable, PASSWORD_VARIABLES, environment))
+      etcd.problems.push(refusedVariable(variable, PASSWORD_VARIABLES));
+    else if (!NOT_ETCD_SETTINGS.test(variable) && !isServiceVariable(variable))
+      etcd.warnings.push(ignoredVariable(variable, [...flagOf.keys()]));
   }
   if (path === '' || path === ownConfigFile) return etcd;
   if (ownConfigFile === '') readFile(path, etcd);
@@ -173,15 +181,14 @@ function readEtcdEnvironment(environment: Environment, ownConfigFile: string): S
   return etcd;
 }
 
-function unknownVariable(name: string, known: readonly string[]): string {
-  return `${name} is not a known environment variable${suggestion(name, known)}: ignored`;
-}
-
 function readFile(path: string, into: Collection): void {
   try {
-    for (const entry of readConfigFile(path)) {
+    const entries = readConfigFile(path);
+    if (entries.length === 0)
+      into.problems.push(`config file ${path} is empty: add the settings, or write {} in it to use the defaults`);
+    for (const entry of entries) {
       if (entry.kind === 'mapping') {
-        into.warnings.push(...mappingWarnings(entry));
+        into.problems.push(...mappingProblems(entry));
         continue;
       }
       const { key, place, value, canonical } = entry;
@@ -194,10 +201,10 @@ function readFile(path: string, into: Collection): void {
   }
 }
 
-/** Warns of a mapping that is no section of options. */
-function mappingWarnings({ key, place, isPlaceholder }: MappingEntry): string[] {
-  const ignored = `${place}: ${key || 'the file'} is ignored, because its value is`;
-  if (isPlaceholder) return [`${ignored} a template placeholder: render the file`];
+/** Rejects a mapping that is no section of options. */
+function mappingProblems({ key, place, isPlaceholder }: MappingEntry): string[] {
+  const source = `${place}: ${key || 'the file'}`;
+  if (isPlaceholder) return [`${source} ${UNRENDERED}`];
   const isOption = isOptionName(key) || Object.hasOwn(renamedOptions, key);
-  return isOption ? [`${ignored} a mapping: see --help for the values that it takes`] : [];
+  return isOption ? [`${source} must not be a mapping: see --help for the values that it takes`] : [];
 }

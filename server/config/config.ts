@@ -2,6 +2,7 @@
  * Builds a validated ServerConfig from flags, environment variables and the config file. It checks each value and the
  * constraints between values, reports all problems at once, and starts or writes nothing.
  */
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import type { z } from 'zod';
@@ -17,7 +18,8 @@ import { checkOptionNames } from './unknown-options.js';
 import { pairProblems } from './option-pairs.js';
 import { compareBigints } from '../lib/bytes.js';
 import { laterPeerUrls, parsePodName, shortClientUrls, withPeerService } from './peer-service.js';
-import { rootPasswordProblems } from './root-password.js';
+import { checkNewPassword, EMPTY_PASSWORD_FILE, readRootPassword, rootPasswordProblems } from './root-password.js';
+import { messageOf } from '../lib/quorate-error.js';
 import { holdsMember } from '../storage/data-dir/data-directory.js';
 import type { TlsSettings } from '../tls/tls-settings.js';
 import {
@@ -204,13 +206,14 @@ export function loadConfig(
   const config = configFrom(values, [...refusals, ...problems], purpose);
   const password = purpose === 'serve' ? rootPasswordOf(config, environment) : { warnings: [] };
   const inputWarnings = [...warnings, ...dataDirWarnings(config)];
+  const withPassword = { ...config, readInitialRootPassword: password.read };
   return {
     action: 'run',
-    config: { ...config, readInitialRootPassword: password.read },
+    config: withPassword,
     warnings: [
       ...inputWarnings,
       ...password.warnings,
-      ...exposureWarnings(config),
+      ...exposureWarnings(withPassword),
       ...wildcardPeerWarnings(config, values),
     ],
     inputWarnings,
@@ -220,19 +223,47 @@ export function loadConfig(
 
 /** Only a new cluster needs Bitnami's password, so an unusable password stops only a member that may bootstrap. */
 function rootPasswordOf(config: ServerConfig, environment: Environment): BitnamiPassword {
-  const password = bitnamiPassword(environment, config.initialRootPasswordFile);
-  const { problem, warnings } = password;
-  if (problem === undefined) return password;
-  if (config.initialClusterState === 'new' && !holdsMember(config.dataDir)) throw new ConfigError([problem]);
-  return { ...password, warnings: [...warnings, `${problem}. Only a new cluster needs this password`] };
+  const { initialRootPasswordFile: file } = config;
+  const password = bitnamiPassword(environment, file);
+  const { read, source, problem, warnings } = password;
+  if (problem !== undefined) {
+    if (mayBootstrap(config)) throw new ConfigError([problem]);
+    return { ...password, warnings: [...warnings, `${problem}. Only a new cluster needs this password`] };
+  }
+  if (read !== undefined) throwIfAny(newPasswordProblems(config, `${source}`, read));
+  throwIfAny(newPasswordFileProblems(config));
+  return password;
+}
+
+function mayBootstrap({ initialClusterState, dataDir }: ServerConfig): boolean {
+  return initialClusterState === 'new' && !holdsMember(dataDir);
+}
+
+function newPasswordFileProblems(config: ServerConfig): string[] {
+  const { initialRootPasswordFile: file } = config;
+  if (file === '') return [];
+  return newPasswordProblems(config, `initial-root-password-file: ${file}`, () => readRootPassword(file));
+}
+
+/** A new pod may join a running cluster that has this password, so a pod checks it only when it creates root. */
+function newPasswordProblems(config: ServerConfig, source: string, read: () => string): string[] {
+  try {
+    if (mayBootstrap(config) && !config.joinsByItself) checkNewPassword(read());
+    return [];
+  } catch (error) {
+    return [`${source}: ${messageOf(error)}`];
+  }
+}
+
+export function hasRootPassword(config: ServerConfig): boolean {
+  return config.initialRootPasswordFile !== '' || config.readInitialRootPassword !== undefined;
 }
 
 /**
  * Builds the configuration for `startServer`. Options are named like the flags of `quorate`, and have the same
- * defaults. Environment variables are not read. An unknown option causes a process warning, but a misspelled
- * `data-dir` is an error.
+ * defaults. Environment variables are not read.
  *
- * @throws ConfigError with every problem found.
+ * @throws ConfigError with every invalid or unknown option.
  * @example
  * const server = await startServer(createConfig({ name: 'm1', 'data-dir': '/var/lib/quorate' }));
  */
@@ -242,11 +273,13 @@ export function createConfig(options: { readonly [Name in keyof OptionValues]?: 
     throw new ConfigError([`createConfig takes an object of options, not ${shown(given)}`]);
   }
   const values = new Map<OptionName, GivenValue>();
-  const problems = checkOptionNames('createConfig', given, optionNames, options['data-dir']);
+  const problems = [...checkOptionNames(given, optionNames)];
+  if (options['initial-root-password-file'] === '') problems.push(`initial-root-password-file ${EMPTY_PASSWORD_FILE}`);
   for (const [name, value] of Object.entries(given)) {
     if (isOptionName(name) && value !== undefined) values.set(name, { value, source: name });
   }
   const config = configFrom(values, problems, 'serve');
+  throwIfAny(newPasswordFileProblems(config));
   for (const warning of dataDirWarnings(config)) process.emitWarning(warning, 'QuorateWarning');
   return config;
 }
@@ -371,6 +404,7 @@ function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
   if (values['advertise-client-domain'] !== '' && values['peer-service'] === '') {
     problems.push(['advertise-client-domain', 'needs --peer-service. Without it, set --advertise-client-urls']);
   }
+  problems.push(...dataDirProblems(values['data-dir']));
   problems.push(...sharedListeners(values), ...undialable('advertise-client-urls', values));
   if (purpose === 'restore') return [...problems, ...bootstrapProblems(values)];
   problems.push(...tlsProblems(values), ...rootPasswordProblems(values['initial-root-password-file']));
@@ -470,8 +504,15 @@ function sortedUrls(endpoints: readonly EndpointUrl[]): readonly string[] {
 }
 
 /** Only a shell expands `~` and variables. Expanding them here would move an existing member to an empty directory. */
+const UNEXPANDED = /^[~$]/;
+
+function dataDirProblems(dataDir: string): Problem[] {
+  if (!UNEXPANDED.test(dataDir) || existsSync(dataDir)) return [];
+  return [['data-dir', `${shown(dataDir)} begins with "${dataDir[0]}", which is not expanded: use an absolute path`]];
+}
+
 function dataDirWarnings({ dataDir }: ServerConfig): string[] {
-  if (!/^[~$]/.test(dataDir)) return [];
+  if (!UNEXPANDED.test(dataDir)) return [];
   const problem = `the data directory ${shown(dataDir)} begins with a literal "${dataDir[0]}", which is not expanded`;
   const advice =
     'Set data-dir to an absolute path. If that is another directory, stop the member and move its data first';
@@ -489,9 +530,11 @@ function exposureWarnings(config: ServerConfig): string[] {
   const open = [...config.listenClientUrls, ...(config.listenClientHttpUrls ?? []), ...config.listenPeerUrls].filter(
     (endpoint) => !isLoopback(endpoint) && !isSecure(endpoint),
   );
-  const warnings = open.map(({ url, host }) => {
+  const warnings = open.map((endpoint) => {
+    const { url, host } = endpoint;
+    const needsLogin = hasRootPassword(config) && !config.listenPeerUrls.includes(endpoint);
     const versions = host === '0.0.0.0' ? ' over IPv4 and IPv6' : '';
-    return `${url} is reachable from other machines${versions} without TLS or authentication`;
+    return `${url} is reachable from other machines${versions} without TLS${needsLogin ? '' : ' or authentication'}`;
   });
   const securePeerUrls = config.listenPeerUrls.filter((endpoint) => !isLoopback(endpoint) && isSecure(endpoint));
   if (!config.peerTls.requiresCallerCert)

@@ -27,17 +27,16 @@ export function checkServerConfig(given: unknown): void {
   throwIfAny([
     ...(isUnknownServer ? [`grpcServer: ${inspect(grpcServer)}: must be builtin or grpc-js`] : []),
     ...(isUnknownMode ? [`console: ${inspect(mode)}: must be auto, off, read-only or on`] : []),
-    ...checkOptionNames('startServer', given, names, given['dataDir']),
+    ...checkOptionNames(given, names),
     ...wrong.map((name) => `${name}: ${inspect(given[name])}: must be of type ${typeName(example[name])}`),
   ]);
 }
 
 /** Checks the names in both arguments of `startServer` that `checkServerConfig` does not see. */
-export function checkExtraNames(options: { readonly dataDir: string }, dependencies: object): void {
-  const { dataDir } = options;
+export function checkExtraNames(options: object, dependencies: object): void {
   throwIfAny([
-    ...('memberId' in options ? [] : checkOptionNames('startServer', options, ['dataDir', 'clock'], dataDir)),
-    ...checkOptionNames('startServer', dependencies, ['logger', 'signal', 'readScale', 'resolveSrv', 'clock'], dataDir),
+    ...('memberId' in options ? [] : checkOptionNames(options, ['dataDir', 'clock'])),
+    ...checkOptionNames(dependencies, ['logger', 'signal', 'readScale', 'resolveSrv', 'clock']),
   ]);
 }
 

@@ -1,10 +1,10 @@
 /** Connects the diagnosis service to the parts of the member that it reports on. */
 import { ownVersion } from '#common/platform/package-root.js';
-import type { ServerConfig } from '../config/config.js';
+import { hasRootPassword, type ServerConfig } from '../config/config.js';
 import { memoryAdvisories } from '../host/heap-limit.js';
 import type { Advisory } from '../lib/advisory.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
-import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
+import { AUTH_DISABLED } from '../member/auth/initial-root.js';
 import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.js';
 import type { PortCertificates } from './certificates.js';
 import type { NodeParts, ProcessParts } from './parts.js';
@@ -55,8 +55,7 @@ export function createDiagnosis(
     ],
     warnings: () => {
       const isEnabled = node.machine.auth.isEnabled || isEnablingAuth();
-      const hasPassword = (config.initialRootPasswordFile ?? '') !== '' || config.readInitialRootPassword !== undefined;
-      const unused = hasPassword && !isEnabled ? [ROOT_PASSWORD_UNUSED] : [];
+      const unused = hasRootPassword(config) && !isEnabled ? [AUTH_DISABLED] : [];
       return [
         ...securityWarnings(config, isEnabled),
         ...unused,

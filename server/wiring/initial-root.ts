@@ -1,5 +1,5 @@
-/** Builds the task that enables authentication in a new cluster. */
-import { readRootPassword } from '../config/root-password.js';
+/** Builds the task that enables authentication in a new or restored cluster. */
+import { checkNewPassword, readRootPassword } from '../config/root-password.js';
 import { FatalError } from '../host/exit-codes.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { InitialRoot } from '../member/auth/initial-root.js';
@@ -13,7 +13,8 @@ export function createInitialRoot({ clock, logger }: ProcessParts, parts: NodePa
   try {
     const password = path === '' ? undefined : readRootPassword(path);
     const read = password === undefined ? readInitialRootPassword : (): string => password;
-    return read && new InitialRoot({ node, clock, clusterId, secrets: nodeSecrets, logger }, read);
+    const deps = { node, clock, clusterId, secrets: nodeSecrets, logger };
+    return read && new InitialRoot(deps, () => checkNewPassword(read()));
   } catch (error) {
     throw new FatalError('badConfig', `initial-root-password-file: ${messageOf(error)}`, { cause: error });
   }

@@ -9,7 +9,7 @@ import type { Environment } from '../../server/config/config-sources.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 
-const PASSWORD = ' "s3cret:" ';
+const PASSWORD = ' "s3cret:"';
 const FLAGS = ['--listen-client-urls=http://127.0.0.1:0', '--listen-peer-urls=http://127.0.0.1:0'];
 const folder = mkdtempSync(join(tmpdir(), 'quorate-bitnami-'));
 const [file, missing] = [join(folder, 'password'), join(folder, 'missing')];
@@ -19,15 +19,17 @@ let server: RunningServer | undefined;
 afterEach(() => server?.stop());
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** Starts or restarts the member. Returns its printed configuration, warnings and log once it is ready. */
-async function start(environment: Environment, dataDir = ':memory:'): Promise<string> {
+/** Starts or restarts the member. Returns its printed configuration, warnings and log once `/readyz` reports `readiness`. */
+async function start(environment: Environment, dataDir = ':memory:', readiness = 'check passed'): Promise<string> {
   await server?.stop();
   const loaded = loadConfig([...FLAGS, `--data-dir=${dataDir}`], environment);
   if (loaded.action !== 'run') throw new Error(`starts nothing: ${loaded.action}`);
   const output: unknown[] = [loaded];
   const log = (...line: unknown[]): number => output.push(line);
   server = await startServer(loaded.config, { logger: { debug: log, info: log, warn: log, error: log } });
-  await expect.poll(async () => (await fetch(`${server?.clientUrls[0]}/readyz`)).ok, { timeout: 30_000 }).toBe(true);
+  await expect
+    .poll(async () => (await fetch(`${server?.clientUrls[0]}/readyz`)).text(), { timeout: 30_000 })
+    .toContain(readiness);
   return inspect(output, { depth: null, maxArrayLength: null });
 }
 
@@ -65,12 +67,14 @@ it.each([
   },
 );
 
-it('an existing cluster without authentication ignores ETCD_ROOT_PASSWORD with a warning', async () => {
+it('an existing cluster without authentication serves no client while ETCD_ROOT_PASSWORD is set', async () => {
   const dataDir = join(folder, 'data');
-  expect(await start({ ALLOW_NONE_AUTHENTICATION: 'no' }, dataDir)).toContain('ALLOW_NONE_AUTHENTICATION is ignored');
+  await start({}, dataDir);
   await post('kv/put', { key: 'aw==' });
   for (const environment of [{ ETCD_ROOT_PASSWORD: PASSWORD }, { ETCD_ROOT_PASSWORD_FILE: missing }]) {
-    expect(await start(environment, dataDir)).toContain('only to a new cluster');
-    expect(await post('kv/range', { key: 'aw==' })).toContain('"kvs"');
+    expect(await start(environment, dataDir, 'cluster that is in use')).toContain('client requests are rejected');
+    expect(await post('kv/range', { key: 'aw==' })).toContain('no leader');
   }
-});
+  expect(await start({ ALLOW_NONE_AUTHENTICATION: 'no' }, dataDir)).toContain('Only a new cluster needs');
+  expect(await post('kv/range', { key: 'aw==' })).toContain('"kvs"');
+}, 60_000);

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
@@ -96,6 +96,63 @@ it('with an initial root password, a member rejects requests and is not ready un
   await root.close();
   expect(JSON.stringify(events)).not.toContain('authentication is disabled');
 }, 60_000);
+
+it.each(['builtin', 'grpc-js'])(
+  'a member with a root password votes in a cluster without authentication, but rejects all clients (%s)',
+  async (grpcServer) => {
+    const urls = await Promise.all([0, 1].map(async () => `http://127.0.0.1:${await freePort()}`));
+    const member = (place: number) => ({
+      name: `m${place}`,
+      'data-dir': join(folder, grpcServer, `m${place}`),
+      'grpc-server': grpcServer,
+      'listen-peer-urls': urls[place],
+      'initial-cluster': `m0=${urls[0]},m1=${urls[1]}`,
+    });
+    const [open, former] = await Promise.all([
+      start({ ...member(0), 'initial-root-password-file': undefined }),
+      start({ ...member(1), 'initial-root-password-file': undefined }),
+    ]);
+    const client = await connect(open.clientUrls, { timeout: 30_000, connectTimeout: 30_000 });
+    onTestFinished(() => client.close());
+    await expect.poll(() => post(open, 'cluster/member/list', {}), { timeout: 20_000 }).toContain('clientURLs');
+    const lock = await fetch(`${open.clientUrls[0]}/locks/held?owner=a&ttl=600`, { method: 'POST' });
+    expect(lock.ok).toBe(true);
+    await former.stop();
+
+    const waiting = await start(member(1));
+    const [url = ''] = waiting.clientUrls;
+    await expect.poll(async () => (await fetch(`${url}/readyz`)).text(), { timeout: 20_000 }).toContain('auth enable');
+    // Of two members, both must vote.
+    await client.kv.put('k', 'v');
+    for (const request of [
+      'GET /kv/k',
+      'GET /watch/k',
+      'GET /elections/held',
+      'GET /locks/held',
+      'POST /locks/other',
+      'POST /locks/other?owner=b&ttl=60',
+      'DELETE /locks/held?owner=a',
+      'POST /console/api/view/overview',
+    ]) {
+      const [method = '', path = ''] = request.split(' ');
+      const ofConsole = { headers: { 'quorate-console': '1' }, body: '{}' };
+      const { status } = await fetch(`${url}${path}`, { method, ...(path.startsWith('/console') && ofConsole) });
+      expect([request, status]).toEqual([request, 503]);
+    }
+    expect(await post(waiting, 'kv/range', { key: 'aw==', serializable: true })).toContain('no leader');
+    for (const target of [waiting, url]) {
+      const options = { timeout: 300, connectTimeout: 300 };
+      const read = connect(target, options).then((other) => other.kv.get('k').finally(() => other.close()));
+      await expect(read).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) });
+    }
+
+    await post(open, 'auth/user/add', { name: 'root', password: 'other' });
+    await post(open, 'auth/user/grant', { user: 'root', role: 'root' });
+    await post(open, 'auth/enable', {});
+    await expectNoAnonymousRead(waiting);
+  },
+  60_000,
+);
 
 it.each(['stranger', 'root'])(
   'a client that logs in with a password acts as that user, even if its certificate names the user %s',

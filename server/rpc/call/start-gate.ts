@@ -25,14 +25,14 @@ const WAITING_LOGIN_BYTES_MAX = 16 * 1024;
 
 /** Makes the methods registered so far fail while `gate` is closed. The error is NO_LEADER, which clients retry. */
 export function gateMethods({ unary, streams }: MethodRegistry, gate: StartGate, clock: Clock): void {
-  const status = wireStatusOf(new QuorateError('NO_LEADER', gate.reason));
-  for (const [path, serve] of unary) unary.set(path, (call) => (gate.isOpen ? serve(call) : call.fail(status)));
+  const status = () => wireStatusOf(new QuorateError('NO_LEADER', gate.reason));
+  for (const [path, serve] of unary) unary.set(path, (call) => (gate.isOpen ? serve(call) : call.fail(status())));
   const login = unary.get(LOGIN_PATH);
   if (login !== undefined) unary.set(LOGIN_PATH, delayedUntilOpen(login, gate, clock));
   for (const [path, serve] of streams) {
     streams.set(path, (stream) => {
       if (gate.isOpen) return serve(stream);
-      stream.end(status);
+      stream.end(status());
       return IGNORING_READER;
     });
   }
@@ -55,6 +55,21 @@ function delayedUntilOpen(serve: ServeUnary, gate: StartGate, clock: Clock): Ser
       waiting.delete(call);
     });
   };
+}
+
+/** Returns `service` with methods that throw NO_LEADER while `gate` is closed, for callers that bypass the registry. */
+export function gateService<Service extends object>(service: Service, gate: StartGate | undefined): Service {
+  if (gate === undefined) return service;
+  return new Proxy(service, {
+    get(target, name) {
+      const property: unknown = Reflect.get(target, name);
+      if (typeof property !== 'function') return property;
+      return (...args: readonly unknown[]): unknown => {
+        if (!gate.isOpen) throw new QuorateError('NO_LEADER', gate.reason);
+        return Reflect.apply(property, target, args);
+      };
+    },
+  });
 }
 
 /** Returns a readiness that follows `member`, but is false while `gate` is closed. */

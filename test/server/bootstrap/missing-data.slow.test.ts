@@ -1,11 +1,11 @@
 /** Tests a member whose data is not in its data directory. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createConfig } from '../../../server/config/config.js';
-import { type Logger, silentLogger } from '../../../server/lib/logger.js';
+import { silentLogger } from '../../../server/lib/logger.js';
 import { startServer } from '../../../server/server.js';
 import { ANY_PORTS } from '../../harness/ports.js';
 
@@ -13,8 +13,7 @@ let root = '';
 beforeEach(() => void (root = mkdtempSync(join(tmpdir(), 'quorate-missing-data-'))));
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
-const start = (folder: string, logger = silentLogger) =>
-  startServer(createConfig({ 'data-dir': join(root, folder), ...ANY_PORTS }), { logger });
+const start = (folder: string) => startServer(createConfig({ 'data-dir': join(root, folder), ...ANY_PORTS }));
 
 /** Blocks the event loop, so the member starts no file operation meanwhile. */
 function deleteData(): void {
@@ -28,24 +27,18 @@ function deleteData(): void {
   }
 }
 
-async function warningsOfStart(folder: string): Promise<readonly unknown[]> {
-  const found: unknown[] = [];
-  const warn: Logger['warn'] = (message, fields) => void (message.includes('--data-dir') && found.push(fields));
-  await (await start(folder, { ...silentLogger, warn })).stop();
-  return found;
-}
-
 it.each([
   ['volume/data', 'volume'],
   ['volume', 'volume/data'],
-])('a member with data in %s warns when it starts empty in %s', async (used, given) => {
-  expect(await warningsOfStart(used)).toEqual([]);
-  expect(await warningsOfStart(given)).toMatchObject([{ found: [join(root, used)] }]);
-  expect(await warningsOfStart(used)).toEqual([]);
-});
-
-it('members in sibling directories do not warn', async () => {
-  expect([await warningsOfStart('m1'), await warningsOfStart('m2')]).toEqual([[], []]);
+])('a member with data in %s refuses to start empty in %s', async (used, given) => {
+  await (await start(used)).stop();
+  const files = readdirSync(join(root, 'volume'));
+  await expect(start(given)).rejects.toMatchObject({
+    reason: 'badDataDir',
+    message: expect.stringContaining(`one level away does: ${join(root, used)}. `),
+  });
+  expect(readdirSync(join(root, 'volume'))).toEqual(files);
+  await (await start(used)).stop();
 });
 
 it('a member whose data directory was deleted stops instead of acknowledging a write', async () => {

@@ -141,28 +141,35 @@ describe('YAML 1.1 syntax in a config file', () => {
   });
 });
 
-it('an empty config file leaves the defaults in place', () => {
-  for (const content of ['', '\n', '# later\n', '---\n']) expect(load(content).config.name).toBe('default');
+it.each(['', '\n', '# later\n', '---\n'])('the empty config file %j is refused', (content) => {
+  expect(problemsOf(content)).toEqual([expect.stringContaining('config file FILE is empty')]);
 });
 
 describe('a mapping in place of a value', () => {
   const names = [...optionNames, ...Object.keys(renamedOptions)];
 
-  it.each(['{{ value }}', '{}', '{value}', '\n  value:'])('%j is ignored with a warning for every option', (value) => {
-    const { config, warnings } = load(names.map((name) => `${name}: ${value}`).join('\n'));
-    expect(config).toEqual(load('').config);
-    expect(warnings).toEqual(names.map((name) => expect.stringContaining(`: ${name} is ignored, because its value`)));
+  it.each(['{{ value }}', '{}', '{value}', '\n  value:'])('%j is refused for every option', (value) => {
+    const problems = problemsOf(names.map((name) => `${name}: ${value}`).join('\n'));
+    expect(problems).toEqual(names.map((name) => expect.stringMatching(`: ${name} (has a|must not be a mapping)`)));
   });
 
   it.each<[content: string, source: string]>([
     ['client-transport-security: {{ tls }}', '1: client-transport-security'],
     ['peer-transport-security:\n  cert-file: {{ cert }}', '2: peer-transport-security.cert-file'],
+    ['client-transport-security: "{{ tls }}"', '1: client-transport-security'],
+    ['data-dir: /srv/{{ name }}', '1: data-dir'],
     ['discovery: {{ url }}', '1: discovery'],
     ['{{ settings }}', '1: the file'],
-  ])('the unrendered placeholder in %j causes a warning', (content, source) => {
-    expect(load(content).warnings).toEqual([
-      `${path}:${source} is ignored, because its value is a template placeholder: render the file`,
+  ])('the unrendered placeholder in %j is refused', (content, source) => {
+    expect(problemsOf(content)).toEqual([
+      `FILE:${source} has a {{ placeholder }} in place of its value: render the template`,
     ]);
+  });
+
+  it('a placeholder is refused in a flag and in a variable too', () => {
+    expect(() => loadConfig(['--data-dir={{ dir }}'], {})).toThrow('--data-dir has a {{ placeholder }}');
+    for (const name of ['QUORATE_DATA_DIR', 'ETCD_DATA_DIR'])
+      expect(() => loadConfig([], { [name]: '{{ dir }}' })).toThrow(`${name} has a {{ placeholder }}`);
   });
 
   it.each(['client-transport-security: {}', 'peer-transport-security:\n  cert-file:', 'name:', '{}'])(
@@ -170,11 +177,10 @@ describe('a mapping in place of a value', () => {
     (content) => expect(load(content).warnings).toEqual([]),
   );
 
-  it('a restore prints the warning too', () => {
+  it('a restore refuses a placeholder too', () => {
     writeFileSync(path, 'initial-cluster: {{ members }}');
-    const printed: string[] = [];
-    restoreConfig({ others: ['--config-file', path] }, { environment: {}, printError: (text) => printed.push(text) });
-    expect(printed).toEqual([expect.stringContaining('initial-cluster is ignored')]);
+    const host = { environment: {}, printError: () => undefined };
+    expect(() => restoreConfig({ others: ['--config-file', path] }, host)).toThrow('initial-cluster has a {{');
   });
 });
 

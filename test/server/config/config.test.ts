@@ -9,6 +9,8 @@ import { optionNames } from '../../../server/config/config-options.js';
 import { environmentName } from '../../../server/config/config-sources.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-config-'));
+const passwordFile = join(folder, 'password');
+writeFileSync(passwordFile, 'secret\n');
 afterAll(() => rmSync(folder, { recursive: true }));
 
 function configOf(args: readonly string[], environment: Record<string, string> = {}): ServerConfig {
@@ -185,7 +187,7 @@ const goodValues: readonly GoodValue[] = [
     value: 'jwt,sign-method=HS256,priv-key=secret',
     expected: { authToken: { algorithm: 'HS256', privateKey: 'secret' } },
   },
-  { flag: 'initial-root-password-file', value: '', expected: { initialRootPasswordFile: '' } },
+  { flag: 'initial-root-password-file', value: passwordFile, expected: { initialRootPasswordFile: passwordFile } },
   { flag: 'auth-token-ttl', value: '60', expected: { authTokenTtlMs: 60_000 } },
   { flag: 'auto-compaction-mode', value: 'revision', expected: { keptHistory: { ms: 0, revisions: 0 } } },
   { flag: 'auto-compaction-retention', value: '1h30m', expected: { keptHistory: { ms: 5_400_000, revisions: 0 } } },

@@ -1,5 +1,5 @@
 /** Runtime validation of the arguments that JavaScript callers pass to createConfig and startServer. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { ConfigError, createConfig, startServer, TestClock } from '../../../server/index.js';
 
 type Anything = Parameters<typeof startServer>[0];
@@ -70,20 +70,16 @@ it.each<[options: unknown, problem: string]>([
   expect(() => createConfig(options as object)).toThrow(new ConfigError([problem]));
 });
 
-it('createConfig and startServer accept unknown options, with one warning per name', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  const options = { 'data-dir': ':memory:', dataDir: ':memory:' as const, heartbeat: 5 };
-  const config = { ...createConfig(options), listenClientUrls: [], listenPeerUrls: [], maxTxnOp: 7 };
-  await (await startServer(config, { loger: console } as object)).stop();
-  await (await startServer(options)).stop();
-  expect(warn.mock.calls.map(([message]) => message)).toEqual([
-    'createConfig ignores "dataDir" (did you mean "data-dir"?)',
-    'createConfig ignores "heartbeat"',
-    'startServer ignores "maxTxnOp" (did you mean "maxTxnOps"?)',
-    'startServer ignores "loger" (did you mean "logger"?)',
-    'startServer ignores "data-dir" (did you mean "dataDir"?)',
-  ]);
+it('createConfig and startServer reject unknown options, unless their value is undefined', async () => {
+  expect(() => createConfig({ clientCertAuth: true, other: undefined } as object)).toThrow(
+    new ConfigError(['clientCertAuth is unknown (did you mean "client-cert-auth"?)']),
+  );
+  const config = createConfig({ 'data-dir': ':memory:' });
+  const password = { 'initial-root-password-file': 'password' };
+  const problem = expect.stringMatching(/^initial-root-password-file is unknown/);
+  expect(await problemsOf({ ...config, ...password })).toEqual([problem]);
+  expect(await problemsOf({ dataDir: ':memory:', ...password })).toEqual([problem]);
+  expect(await problemsOf(config, password)).toEqual([problem]);
 });
 
 it.each([

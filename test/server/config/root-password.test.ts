@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { createConfig } from '../../../server/config/config.js';
+import { createConfig, loadConfig } from '../../../server/config/config.js';
 import { readRootPassword } from '../../../server/config/root-password.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-root-password-'));
@@ -31,3 +31,52 @@ it.each([
 it('readRootPassword strips the line ending from the password, and keeps spaces', () => {
   expect(readRootPassword(fileWith('password', ' se cret \r\n'))).toBe(' se cret ');
 });
+
+it('an empty flag for the password file is refused, unlike an empty variable or config key', () => {
+  const problem = 'initial-root-password-file is empty';
+  expect(() => loadConfig(['--initial-root-password-file='], {})).toThrow(problem);
+  expect(() => loadConfig(['--initial-root-password-file', '""'], {})).toThrow(problem);
+  expect(() => createConfig({ 'initial-root-password-file': '' })).toThrow(problem);
+  const flags = ['--cert-file=', '--config-file', fileWith('empty-key.yml', 'initial-root-password-file:')];
+  expect(loadConfig(flags, { QUORATE_INITIAL_ROOT_PASSWORD_FILE: '' })).toMatchObject({ warnings: [] });
+});
+
+it.each([
+  ['secret ', 'ends with white space'],
+  ['secret\t', 'ends with white space'],
+  ['secret\nmore', 'contains a line break'],
+])('the root password %j prevents a bootstrap, but not a join', (password, problem) => {
+  const path = fileWith('mistake', `${password}\n`);
+  expect(() => createConfig({ 'initial-root-password-file': path })).toThrow(`${path}: the root password ${problem}`);
+  const sources = {
+    QUORATE_INITIAL_ROOT_PASSWORD_FILE: path,
+    ETCD_ROOT_PASSWORD_FILE: path,
+    ETCD_ROOT_PASSWORD: password,
+  };
+  for (const [name, value] of Object.entries(sources)) {
+    expect(() => loadConfig([], { [name]: value })).toThrow(problem);
+    for (const flags of [['--initial-cluster-state=existing'], ['--name=q-3', '--peer-service=q']])
+      expect(loadConfig(flags, { [name]: value }).action).toBe('run');
+  }
+});
+
+it('ALLOW_NONE_AUTHENTICATION=no prevents a bootstrap without a root password', () => {
+  const environment = { ALLOW_NONE_AUTHENTICATION: 'no' };
+  expect(() => loadConfig([], environment)).toThrow('ALLOW_NONE_AUTHENTICATION forbids');
+  expect(loadConfig([], { ...environment, ETCD_ROOT_PASSWORD: 'secret' })).toMatchObject({ warnings: [] });
+  expect(loadConfig(['--initial-root-password-file', fileWith('valid', 'secret')], environment).action).toBe('run');
+  expect(loadConfig(['--initial-cluster-state=existing'], environment).action).toBe('run');
+});
+
+it.each(['QUORATE_INITIAL_ROOT_PASSWORD_FILE', 'ETCD_ROOT_PASSWORD_FILE'])(
+  'with %s, only the warning about a peer URL mentions authentication',
+  (name) => {
+    const flags = ['--listen-client-urls=http://192.0.2.1:2379', '--listen-peer-urls=http://192.0.2.1:2380'];
+    expect(loadConfig(flags, { [name]: fileWith('valid', 'secret') })).toMatchObject({
+      warnings: [
+        'http://192.0.2.1:2379 is reachable from other machines without TLS',
+        'http://192.0.2.1:2380 is reachable from other machines without TLS or authentication',
+      ],
+    });
+  },
+);

@@ -11,7 +11,11 @@ let cluster: NodeCluster;
 let warnings: string[];
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
-const secrets = { ...nodeSecrets, hash: async (password: string) => `hash of ${password}` };
+const secrets = {
+  ...nodeSecrets,
+  hash: async (password: string) => `hash of ${password}`,
+  matches: async (password: string, hash: string) => hash === `hash of ${password}`,
+};
 
 async function started(): Promise<RunningMember> {
   cluster = new NodeCluster(3);
@@ -20,23 +24,27 @@ async function started(): Promise<RunningMember> {
   return cluster.untilLeader();
 }
 
-function begin({ node, process }: RunningMember, password = 'secret'): InitialRoot {
+function begin({ node, process }: RunningMember, read = () => 'secret'): InitialRoot {
   const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-  const root = new InitialRoot({ node, clock: process, clusterId: 77n, secrets, logger }, () => password);
+  const root = new InitialRoot({ node, clock: process, clusterId: 77n, secrets, logger }, read);
   root.start();
   return root;
 }
 
 /** Starts the task on all members. Returns whether authentication was enabled on each when it admitted clients. */
-function beginAll(password?: string): Promise<boolean[]> {
-  const admitted = cluster.running.map((member) =>
-    begin(member, password).opened.then(() => member.node.machine.auth.isEnabled),
-  );
+function beginAll(): Promise<boolean[]> {
+  const admitted = cluster.running.map((member) => begin(member).opened.then(() => member.node.machine.auth.isEnabled));
   return cluster.run(Promise.all(admitted));
 }
 
 const rootOn = ({ node }: RunningMember) => node.machine.auth.user('root');
 const publish = ({ kv }: RunningMember) => cluster.run(kv.admin.publish('m', ['http://m:2379']));
+
+async function enable({ auth }: RunningMember): Promise<void> {
+  await cluster.run(auth.change({ kind: 'addUser', name: 'root', password: 'hash of other' }, AS_MEMBER));
+  await cluster.run(auth.change({ kind: 'grantRole', user: 'root', role: 'root' }, AS_MEMBER));
+  await cluster.run(auth.change({ kind: 'enable', tokenKey: secrets.newKey() }, AS_MEMBER));
+}
 
 describe('a new cluster with --initial-root-password-file', () => {
   it('admits clients only after authentication is enabled, when all members start at once', async () => {
@@ -76,40 +84,77 @@ describe('a new cluster with --initial-root-password-file', () => {
   });
 });
 
+describe('a restored cluster with --initial-root-password-file', () => {
+  it.each([
+    ['no user root', undefined],
+    ['another root password', 'hash of other'],
+    ['a user root without a password', ''],
+  ])('enables authentication with that password if the backup has %s', async (_, password) => {
+    const leader = await started();
+    await cluster.run(leader.kv.put(put('k', 'v')));
+    if (password !== undefined)
+      await cluster.run(leader.auth.change({ kind: 'addUser', name: 'root', password }, AS_MEMBER));
+    expect(await beginAll()).toEqual([true, true, true]);
+    expect(rootOn(leader)).toMatchObject({ password: 'hash of secret', roles: ['root'] });
+  });
+
+  it('rejects clients and reports the reason while the password is unusable', async () => {
+    const root = begin(await started(), () => {
+      throw new Error('unusable password');
+    });
+    await cluster.clock.advance(1_000);
+    expect(root).toMatchObject({ isOpen: false, reason: expect.stringContaining('unusable password') });
+  });
+});
+
 describe('an existing cluster with --initial-root-password-file', () => {
   it('keeps its root password if the file contains a different one', async () => {
     const leader = await started();
     await beginAll();
     cluster.isolate(leader.node.id);
-    expect(begin(leader, 'other').isOpen).toBe(true);
+    expect(begin(leader, () => 'other').isOpen).toBe(true);
     await cluster.clock.advance(1_000);
     expect(rootOn(leader)?.password).toBe('hash of secret');
   });
 
-  it.each([
-    ['has served clients', publish],
-    ['has only data, as after a restore', ({ kv }: RunningMember) => cluster.run(kv.put(put('k', 'v')))],
-    [
-      'had authentication disabled',
-      async ({ auth }: RunningMember) => {
-        await beginAll();
-        await cluster.run(auth.change({ kind: 'disable' }, AS_MEMBER));
-        await cluster.quiet();
-      },
-    ],
-  ])('keeps authentication off and logs a warning if it %s', async (_, prepare) => {
+  it('respects `auth disable`, also without a quorum', async () => {
     const leader = await started();
-    await prepare(leader);
-    const { settings } = leader.node.machine.auth;
-    expect(await beginAll()).toEqual([false, false, false]);
-    expect(leader.node.machine.auth.settings).toEqual(settings);
-    expect(warnings).toEqual(Array(3).fill(expect.stringContaining('authentication is disabled')));
-  });
-
-  it('admits clients as soon as a member restarts, without waiting for a quorum to create the root user', async () => {
-    const leader = await started();
-    await publish(leader);
+    await beginAll();
+    await cluster.run(leader.auth.change({ kind: 'disable' }, AS_MEMBER));
     cluster.isolate(leader.node.id);
     expect(begin(leader).isOpen).toBe(true);
+    await cluster.clock.advance(1_000);
+    expect(leader.node.machine.auth.isEnabled).toBe(false);
+    expect(warnings).toEqual([expect.stringContaining('authentication is disabled')]);
+  });
+
+  it('rejects clients, changes nothing and commits writes until the operator enables authentication', async () => {
+    const leader = await started();
+    await publish(leader);
+    const roots = cluster.running.map((member) => begin(member));
+    await cluster.run(Promise.all(roots.map(({ decided }) => decided)));
+    await cluster.clock.advance(31_000);
+    await cluster.run(leader.kv.put(put('k', 'v')));
+    for (const root of roots)
+      expect(root).toMatchObject({ isOpen: false, reason: expect.stringContaining('auth enable') });
+    expect(rootOn(leader)).toBeUndefined();
+    await enable(leader);
+    await cluster.run(Promise.all(roots.map(({ opened }) => opened)));
+    expect(rootOn(leader)?.password).toBe('hash of other');
+  });
+
+  it('gives no verdict without a quorum, because authentication may have been enabled meanwhile', async () => {
+    const leader = await started();
+    await publish(leader);
+    await cluster.quiet();
+    const follower = cluster.member(leader.node.id === 1n ? 2n : 1n);
+    cluster.isolate(follower.node.id);
+    await enable(leader);
+    const root = begin(follower);
+    await cluster.clock.advance(10_000);
+    expect(root).toMatchObject({ isOpen: false, reason: 'this member is waiting for authentication to be enabled' });
+    cluster.heal();
+    await cluster.run(root.opened);
+    expect(follower.node.machine.auth.isEnabled).toBe(true);
   });
 });
