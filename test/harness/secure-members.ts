@@ -24,7 +24,7 @@ export function secureArgs(
     'listen-peer-urls': secure(spec.peerListenUrl),
     'initial-advertise-peer-urls': secure(spec.peerUrl),
     'initial-cluster': secure(spec.initialCluster),
-    ...files,
+    ...(clientUrls.includes('https://') && files),
     ...Object.fromEntries(Object.entries(files).map(([flag, file]) => [`peer-${flag}`, file])),
   };
   return Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
