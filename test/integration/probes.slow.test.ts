@@ -107,9 +107,10 @@ it('/readyz fails as soon as the shutdown begins', async () => {
 
 it('/livez fails after a disk write has hung for a minute', async () => {
   const write = createDeferred<void>();
-  vi.mocked(replaceFile).mockReturnValueOnce(write.promise);
+  vi.mocked(replaceFile).mockClear().mockReturnValueOnce(write.promise);
   const server = start(0, 1);
   running = [];
+  await expect.poll(() => vi.mocked(replaceFile).mock.calls).toHaveLength(1);
   await expect.poll(() => statusOf(0, '/livez')).toBe(200);
   const now = systemClock.now.bind(systemClock);
   let ahead = 0;
