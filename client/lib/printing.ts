@@ -1,4 +1,5 @@
 /** Controls how the client's objects appear in `console.log` and `JSON.stringify`. */
+import { isUtf8 } from 'node:buffer';
 
 interface Printable {
   toJSON(): object;
@@ -20,13 +21,8 @@ export function withJson<Value extends object>(object: Value, json: () => object
   return Object.defineProperty(object, 'toJSON', { value: json });
 }
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
 /** Returns the bytes as a string if they are valid UTF-8, and otherwise as `{ base64 }`. */
 export function printedBytes(bytes: Uint8Array): string | { readonly base64: string } {
-  try {
-    return decoder.decode(bytes);
-  } catch {
-    return { base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64') };
-  }
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return isUtf8(buffer) ? buffer.toString() : { base64: buffer.toString('base64') };
 }

@@ -12,6 +12,7 @@ import {
   writeContexts,
 } from '../settings/contexts.js';
 import { flagOf } from '../settings/settings.js';
+import { suggest } from '../output/suggestion.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
@@ -54,7 +55,7 @@ export const use: Command = async ({ args, host }) => {
   const file = contextsFile(host.environment);
   const contexts = await readContexts(file);
   if (!contexts.byName.has(name)) {
-    const hint = `\`quoratectl context set ${name} --endpoints ...\` creates it`;
+    const hint = `${suggest('context set', [name], { endpoints: '...' })} creates it`;
     throw new Failure('notFound', `there is no context ${JSON.stringify(name)}`, { hint });
   }
   await writeContexts(file, { ...contexts, current: name });
@@ -85,7 +86,7 @@ export const set: Command = async ({ args, opts, host }) => {
   const current = contexts.current ?? name;
   await writeContexts(file, { current, byName });
   const isCurrent =
-    current === name ? 'is the current context' : `is set; \`quoratectl context use ${name}\` makes it the current one`;
+    current === name ? 'is the current context' : `is set; ${suggest('context use', [name])} makes it the current one`;
   return doneView(oneLine(`${name} ${isCurrent}`), { name, isCurrent: current === name, ...maskedContext(context) });
 };
 

@@ -16,14 +16,14 @@ import { retentionText } from '../inspect/doctor/space.js';
 import { eventText, mergeEvents } from '../inspect/events.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
-import type { Output } from '../output/output.js';
+import type { Color, Output } from '../output/output.js';
 import { oneLine, formatSize } from '../output/text.js';
 import type { Call, Command } from './command.js';
 
-const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
+const colors: Readonly<Record<Level, Color>> = {
   critical: 'red',
   warning: 'yellow',
-  hint: 'faint',
+  hint: 'dim',
 };
 
 export const status: Command = async (call) => {

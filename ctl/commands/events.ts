@@ -13,7 +13,7 @@ export const events: Command = async ({ opts, cluster, output }) => {
   const { members } = await queryMembers(await cluster());
   if (members.every(({ report }) => report === undefined))
     throw new Failure('failed', 'no member keeps events: the cluster runs etcd');
-  for (const gap of eventGaps(members, sinceMs)) output.note(oneLine(gap));
+  for (const gap of eventGaps(members, sinceMs)) output.note(gap);
   const upMs = members.reduce((max, { report }) => Math.max(max, report?.upMs ?? 0), 0);
   if (periodMs !== undefined && upMs < periodMs)
     output.note(`The events begin ${formatDuration(upMs)} ago: no member has been running for longer.`);

@@ -1,7 +1,6 @@
 /** `locks ls`, `locks show` and `locks force`. */
 import { hostname, userInfo } from 'node:os';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { shellWord } from '#common/format.js';
 import { findDeadlocks, deadlockText } from '../inspect/deadlocks.js';
 import type { Cluster } from '../inspect/cluster.js';
 import {
@@ -25,6 +24,7 @@ import { readRenewals, type Renewal, renewalText } from '../inspect/leases.js';
 import { singleKey } from '../inspect/ranges.js';
 import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
+import { suggest } from '../output/suggestion.js';
 import { pluralize, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
@@ -173,7 +173,7 @@ export const force: Command = async (call) => {
   if (token === undefined) {
     throw usageError(
       '--token is missing: it identifies the holder',
-      `\`quoratectl locks show ${shellWord(name)}\` shows the token`,
+      `${suggest('locks show', [name])} shows the token`,
     );
   }
   const { queues } = await findQueues(await call.cluster(), name, lockKinds);

@@ -5,7 +5,6 @@ import { onlyLearnersFailure, requiredAddresses } from '../inspect/members.js';
 import { wholeNumber } from '../core/options.js';
 import { toFailure } from '../core/failure.js';
 import { formatDuration } from '../core/duration.js';
-import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
@@ -72,8 +71,7 @@ export const hashes: Command = async ({ output, cluster }) => {
   const voters = states.filter(({ isLearner }) => !isLearner);
   const learners = states.filter(({ isLearner }) => isLearner).map(({ member }) => member);
   if (voters.length === 0) throw onlyLearnersFailure(learners);
-  if (learners.length > 0)
-    output.note(oneLine(`not compared, because a learner serves no hash: ${learners.join(', ')}`));
+  if (learners.length > 0) output.note(`not compared, because a learner serves no hash: ${learners.join(', ')}`);
   const revision = Math.min(...voters.map(({ header }) => header.revision));
   const rows = await Promise.all(
     voters.map(async ({ member }) => {

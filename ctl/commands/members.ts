@@ -1,8 +1,10 @@
 /** The `members` commands. */
 import { isQuorateError, type Member } from '@quorate/client';
+import { shellWord } from '#common/format.js';
 import type { ClusterAccess } from '../inspect/cluster.js';
 import { addressesOf, addressesToDial, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
 import { Failure, toFailure, usageError } from '../core/failure.js';
+import { suggest } from '../output/suggestion.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
@@ -50,8 +52,8 @@ function startText({ id, peerUrls, isLearner }: Member, members: readonly Member
   const cluster = [`NAME=${url}`, ...others.map(({ name, peerUrls: [peer = ''] }) => `${name}=${peer}`)].join(',');
   return [
     `added member ${id}. Start it with an empty data directory and these additional flags:`,
-    `  --name NAME --initial-advertise-peer-urls ${url} \\`,
-    `  --initial-cluster ${cluster} --initial-cluster-state existing`,
+    `  --name NAME --initial-advertise-peer-urls ${shellWord(url)} \\`,
+    `  --initial-cluster ${shellWord(cluster)} --initial-cluster-state existing`,
     isLearner
       ? `To make it a voter, run \`quoratectl members promote ${id}\`.`
       : 'It becomes a voter when it has caught up.',
@@ -83,7 +85,7 @@ export const replace: Command = async ({ args, cluster }) => {
   const result = await remaining.members.add(peerUrls, { learner: former.isLearner }).catch((error: unknown) => {
     const { exit, message } = toFailure(error);
     throw new Failure(exit, `member ${former.id} was removed, but adding its replacement failed: ${message}`, {
-      hint: `continue with \`quoratectl members add ${peerUrls.join(',')}${former.isLearner ? ' --learner' : ''}\``,
+      hint: `continue with ${suggest('members add', [peerUrls.join(',')], { learner: former.isLearner })}`,
       cause: error,
     });
   });

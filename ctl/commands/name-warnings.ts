@@ -3,11 +3,10 @@
  * may be intended, and other clients may hold the lock under it.
  */
 import type { Admin } from '@quorate/client';
-import { shellWord } from '#common/format.js';
 import { APPLICATION_KINDS, looksLikeFullName } from '#common/lock-names.js';
 import { type QueueKind, splitFullName } from '../inspect/grants.js';
 import { conflictText, isConflict, readEtcdUses, readNameUses, usesText } from '../inspect/name-conflicts.js';
-import { oneLine } from '../output/text.js';
+import { argumentsText } from '../output/suggestion.js';
 import type { Call } from './command.js';
 
 /** Warns if a command that adds `KIND/` to its argument has received a full name, as the lists print it. */
@@ -18,8 +17,9 @@ export function warnOfFullName(call: Call, kind: QueueKind): void {
   if (full === undefined) return;
   const own = call.opts.text('namespace') ?? '';
   const namespace = full.namespace.startsWith(own) ? full.namespace : own + full.namespace;
-  const words = shellWord(full.name) + (namespace === '' ? '' : ` --namespace ${shellWord(namespace)}`);
-  const advice = full.kind === kind ? `. For ${name}, pass ${words}` : '';
+  const words = argumentsText([full.name], { namespace });
+  // In a `run` command, `--` starts the program, so the name cannot follow it.
+  const advice = full.kind === kind && !full.name.startsWith('-') ? `. For ${name}, pass ${words}` : '';
   warn(call, `${JSON.stringify(name)} looks like a full name, but this command uses ${own}${kind}/${name}${advice}`);
 }
 
@@ -46,5 +46,5 @@ export async function warnOfConflict(call: Call): Promise<void> {
 }
 
 function warn({ output }: Call, text: string): void {
-  output.note(oneLine(`quoratectl: warning: ${text}`));
+  output.note(`quoratectl: warning: ${text}`);
 }

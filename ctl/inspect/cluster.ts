@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import { toFailure } from '../core/failure.js';
 import type { Host } from '../core/host.js';
+import { oneLine } from '../output/text.js';
 import { CALLS_MAX } from '../core/pipeline.js';
 import type { Settings } from '../settings/settings.js';
 import { type Target, resolveTarget } from './target.js';
@@ -74,7 +75,7 @@ export class Cluster {
   /** Connects a new client, which is closed when the command ends. */
   client({ namespace = this.namespace, signal = this.#signal }: ClientOptions = {}): Promise<Client> {
     const { addresses, tls, auth, timeoutMs } = this.target;
-    const printLine = (text: string): void => this.#host.printError(`quoratectl: ${text}\n`);
+    const printLine = (text: string): void => this.#host.printError(`quoratectl: ${oneLine(text)}\n`);
     const client = connect(addresses, {
       name: 'quoratectl',
       timeout: timeoutMs,
@@ -108,7 +109,7 @@ export class Cluster {
       } catch (error) {
         const { exit, message } = toFailure(error);
         if (signal.aborted || exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;
-        if (failures === 0) this.#host.printError(`quoratectl: waiting for the cluster: ${message}\n`);
+        if (failures === 0) this.#host.printError(`quoratectl: waiting for the cluster: ${oneLine(message)}\n`);
       }
       await delay(RETRY_PAUSE_MS, undefined, { signal });
     }

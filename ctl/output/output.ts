@@ -1,13 +1,14 @@
 /** Prints results in the selected format. A terminal and a pipe get the same bytes, except for colors. */
+import { styleText } from 'node:util';
 import type { Host } from '../core/host.js';
-import { jsonText } from './text.js';
+import { jsonText, oneLine } from './text.js';
 import type { View } from './view.js';
 
 export const formats = ['table', 'json', 'jsonl', 'raw'] as const;
 export type Format = (typeof formats)[number];
 
-/** ANSI codes that turn a color on and off. Color only emphasizes what the text already states. */
-const codes = { bold: [1, 22], red: [31, 39], yellow: [33, 39], green: [32, 39], faint: [2, 22] } as const;
+/** Color only emphasizes what the text already states. */
+export type Color = 'bold' | 'red' | 'yellow' | 'green' | 'dim';
 
 export class Output {
   readonly #format: Format;
@@ -39,9 +40,9 @@ export class Output {
     await this.#showPlain(view);
   }
 
-  /** Prints an informational line to stderr. */
+  /** Prints an informational line to stderr, with control characters escaped. */
   note(text: string): void {
-    this.#host.printError(`${text}\n`);
+    this.#host.printError(`${oneLine(text)}\n`);
   }
 
   /** Prints `text` to stderr at most once per interval, and not in the first one, so a short command prints nothing. */
@@ -58,9 +59,8 @@ export class Output {
     if (this.#host.isTerminal && this.#format === 'table') await this.#host.print('\x1b[H\x1b[2J');
   }
 
-  paint(color: keyof typeof codes, text: string): string {
-    const [on, off] = codes[color];
-    return this.#hasColors ? `\x1b[${on}m${text}\x1b[${off}m` : text;
+  paint(color: Color, text: string): string {
+    return this.#hasColors ? styleText(color, text, { validateStream: false }) : text;
   }
 
   async #showPlain(view: View): Promise<void> {

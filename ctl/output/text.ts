@@ -1,9 +1,8 @@
 /** Escapes and formats user data, so that it cannot control the terminal or imitate another column or line. */
+import { isUtf8 } from 'node:buffer';
+import { CONTROL_CHARACTERS } from '#common/format.js';
 
 const shortNames: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
-
-/** Control characters and bidirectional formatting characters. */
-const CONTROL_CHARACTERS = /[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 
 function escaped(character: string): string {
   const code = character.codePointAt(0) ?? 0;
@@ -32,15 +31,9 @@ export function jsonText(value: unknown, indent?: number): string {
   );
 }
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
 /** Decodes UTF-8. Returns undefined for invalid input. */
 export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
-  try {
-    return decoder.decode(bytes);
-  } catch {
-    return undefined;
-  }
+  return isUtf8(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString() : undefined;
 }
 
 /** Formats bytes as text. If they are not valid UTF-8, all but printable ASCII is escaped as `\xNN`. */

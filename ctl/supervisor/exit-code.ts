@@ -1,6 +1,5 @@
 /** The exit codes of the `run` commands: the command's own code, or one that explains why it did not finish. */
 import { constants } from 'node:os';
-import { oneLine } from '../output/text.js';
 import type { Output } from '../output/output.js';
 import type { SupervisedEnd } from './supervised-run.js';
 
@@ -30,7 +29,7 @@ export function exitCodeOf(end: SupervisedEnd, command: string, output: Output):
       output.note('quoratectl: the watchdog process died, so the command was terminated');
       return runExitCodes.ownFailure;
     case 'notStarted':
-      output.note(oneLine(`quoratectl: cannot run ${command}: ${end.message}`));
+      output.note(`quoratectl: cannot run ${command}: ${end.message}`);
       return end.code === 'ENOENT' ? runExitCodes.notFound : runExitCodes.notRunnable;
   }
 }

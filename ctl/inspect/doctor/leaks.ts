@@ -1,5 +1,6 @@
 /** Finds limited resources that near their limit or fill the memory, and names their largest owners. */
 import type { MemberReport } from '@quorate/client';
+import { suggest } from '../../output/suggestion.js';
 import { formatSize, oneLine } from '../../output/text.js';
 import type { MemberView } from './cluster-view.js';
 import { type Finding, shortName } from './finding.js';
@@ -77,7 +78,5 @@ function adviceFor({ resource, owner }: ResourceUse): string {
   const restart = `if the application leaks ${resource}, fix or restart it`;
   if (!ON_LEASES.test(resource)) return restart;
   if (owner === 'unnamed') return `${UNNAMED_NOTE}. \`quoratectl top\` shows the busiest clients; ${restart}`;
-  // A client chooses its own name, so only harmless names go into a command that an operator may paste.
-  const word = /^[\w:.@/# -]+$/.test(owner) ? `'${owner}'` : 'OWNER';
-  return `${restart}. \`quoratectl leases revoke-all ${word}\` shows what revoking its leases would end`;
+  return `${restart}. ${suggest('leases revoke-all', [owner])} shows what revoking its leases would end`;
 }

@@ -1,9 +1,9 @@
 /** Lock checks: deadlocks, name conflicts, holders that stopped renewing their lease, and long holds. */
-import { shellWord } from '#common/format.js';
 import { type Deadlock, deadlockText } from '../deadlocks.js';
 import { describeClient, isExpiring } from '../grants.js';
 import { conflictText, type NameConflict } from '../name-conflicts.js';
 import { formatDuration } from '../../core/duration.js';
+import { suggest } from '../../output/suggestion.js';
 import { encodeName, pluralize } from '../../output/text.js';
 import { type Finding, shortName, type Subject } from './finding.js';
 import type { HeldLease, ClusterView } from './cluster-view.js';
@@ -43,7 +43,7 @@ export function lockFindings({ queues, deadlocks, leases, conflicts }: ClusterVi
           subjects: [lockSubject({ fullName })],
           what: `${kind} ${name} has been held for ${formatDuration(holder?.ageMs ?? 0)} by ${holder && describeClient(holder)}, and has ${pluralize(waitingCount, 'waiter')}`,
           effect: 'the waiters are blocked',
-          advice: `check the holder; \`quoratectl locks show ${shellWord(name)}\` shows details`,
+          advice: `check the holder; ${suggest('locks show', [name])} shows details`,
         }),
       ),
   ];
@@ -77,15 +77,13 @@ function isOverdue({ remainingMs, grantedMs }: HeldLease): boolean {
 }
 
 function forceText({ name, token }: { readonly name: string; readonly token: number }): string {
-  return `\`quoratectl locks force ${shellWord(name)} --token ${token}\``;
+  return suggest('locks force', [name], { token });
 }
 
 function stuckHolder({ queue, who, remainingMs, grantedMs, caller }: HeldLease): Finding {
   const { kind, name, waitingCount, granted } = queue;
   const ending =
-    kind === 'election'
-      ? `\`quoratectl elections resign ${shellWord(name)}\``
-      : forceText({ name, token: granted[0]?.token ?? 0 });
+    kind === 'election' ? suggest('elections resign', [name]) : forceText({ name, token: granted[0]?.token ?? 0 });
   const client = caller === '' ? ',' : `, a client at ${caller},`;
   return {
     level: 'warning',

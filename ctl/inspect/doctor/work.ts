@@ -1,7 +1,7 @@
 /** Turns the stuck work that a member reports into findings. */
-import { shellWord } from '#common/format.js';
 import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { formatDuration } from '../../core/duration.js';
+import { suggest } from '../../output/suggestion.js';
 import { encodeName, pluralize } from '../../output/text.js';
 import { emptyQueue } from '../grants.js';
 import { failuresText, type StuckWork } from '../stuck.js';
@@ -19,8 +19,8 @@ const DIRECTORIES = {
 } as const;
 const SUBJECTS = ['lock', 'schedule', 'queue', 'feed', 'partition-set', 'work-set'] as const;
 
-/** A problem, with its object's name in full, shortened and quoted for a shell, and with its age as text. */
-type Facts = StuckWork & Readonly<Record<'short' | 'word' | 'age', string>>;
+/** A problem, with its object's name in full and shortened, and with its age as text. */
+type Facts = StuckWork & Readonly<Record<'short' | 'age', string>>;
 
 interface Kind {
   /** Default: the member names the kind of object. */
@@ -33,119 +33,119 @@ interface Kind {
 const KINDS: Readonly<Record<string, Kind>> = {
   'schedule-failing': {
     subject: 'schedule',
-    describe: ({ name, short, word, count, client, error }) => ({
+    describe: ({ name, short, count, client, error }) => ({
       headline: `schedule ${short} failed ${count} times in a row`,
       what: `the last ${count} runs of the schedule ${name} failed, most recently${client && ` on ${client}`}: ${error || 'the run was lost'}`,
       effect: 'the job is not being done',
-      advice: `\`quoratectl cron history ${word}\` shows the error of each run`,
+      advice: `${suggest('cron history', [name])} shows the error of each run`,
     }),
   },
   'schedule-overdue': {
     subject: 'schedule',
-    describe: ({ name, short, word, age }) => ({
+    describe: ({ name, short, age }) => ({
       headline: `schedule ${short} is overdue`,
       what: `no instance has started the schedule ${name}, whose next run has been due for ${age}`,
       effect: 'the job is not being done',
-      advice: `start an instance, or check the log of a running one: an alarm pauses schedules. If the schedule is no longer used: \`quoratectl cron rm ${word}\``,
+      advice: `start an instance, or check the log of a running one: an alarm pauses schedules. If the schedule is no longer used: ${suggest('cron rm', [name])}`,
     }),
   },
   'run-hung': {
     subject: 'schedule',
-    describe: ({ name, short, word, count, client, age }) => ({
+    describe: ({ name, short, count, client, age }) => ({
       headline: `a run of ${short} seems to hang`,
       what: `a run of the schedule ${name} has been running for ${age}${client && ` on ${client}`}`,
       effect: count === 0 ? 'the run may never end' : 'later runs are skipped or wait until it ends',
-      advice: `check that process, and restart it if the job hangs; \`quoratectl cron history ${word}\` shows the runs. If healthy runs take this long, set the schedule's expectedDuration`,
+      advice: `check that process, and restart it if the job hangs; ${suggest('cron history', [name])} shows the runs. If healthy runs take this long, set the schedule's expectedDuration`,
     }),
   },
   'run-interrupted': {
     subject: 'schedule',
     // A healthy deploy causes it, so it must not fail `doctor --strict`.
     level: 'hint',
-    describe: ({ name, short, word, count, client, error }) => ({
+    describe: ({ name, short, count, client, error }) => ({
       headline: `a run of ${short} was interrupted`,
       what: `since its last success, the schedule ${name} has had ${pluralize(count, 'interrupted run')} that no instance has repeated, most recently${client && ` on ${client}`}: ${error || 'the run was lost'}`,
       effect: 'the work may be incomplete until a run succeeds',
-      advice: `\`quoratectl cron trigger ${word}\` starts a run now. To repeat interrupted runs automatically, set the schedule's retries`,
+      advice: `${suggest('cron trigger', [name])} starts a run now. To repeat interrupted runs automatically, set the schedule's retries`,
     }),
   },
   'dead-letters': {
     subject: 'queue',
-    describe: ({ name, short, word, count, error }) => ({
+    describe: ({ name, short, count, error }) => ({
       headline: `queue ${short} has ${pluralize(count, 'dead letter')}`,
       what: `the queue ${name} has ${pluralize(count, 'dead letter')}. The error of the first: ${error}`,
       effect: 'these jobs do not run again by themselves, and count against the maxDepth of the queue',
-      advice: `\`quoratectl queues show ${word}\` groups them by error. Fix the cause, then run \`quoratectl queues retry ${word} --all\``,
+      advice: `${suggest('queues show', [name])} groups them by error. Fix the cause, then run ${suggest('queues retry', [name], { all: true })}`,
     }),
   },
   'no-consumer': {
     subject: 'queue',
-    describe: ({ name, short, word, count, age }) => ({
+    describe: ({ name, short, count, age }) => ({
       headline: `queue ${short} has no consumer`,
       what: `the queue ${name} has no consumer for ${pluralize(count, 'job')}, the first of which has waited for ${age}`,
       effect: 'no job runs',
-      advice: `start a consumer. If the queue is no longer used: \`quoratectl queues remove ${word}\``,
+      advice: `start a consumer. If the queue is no longer used: ${suggest('queues remove', [name])}`,
     }),
   },
   'feed-stalled': {
     subject: 'feed',
-    describe: ({ name, short, word, client, age }) => ({
+    describe: ({ name, short, client, age }) => ({
       headline: `feed ${short} is stalled`,
       what: `changes have waited for the feed ${name} for ${age}: ${client ? `its consumer ${client} has not finished a batch` : 'it has no consumer'}`,
       effect:
         'the destination of the feed is out of date. Once the changes are compacted, the consumer needs a new snapshot',
       advice: client
         ? 'check that process, and restart it if its function hangs. If its batches are only slow, set a lower batchSize'
-        : `start a consumer. If the feed is no longer used: \`quoratectl feeds reset ${word}\``,
+        : `start a consumer. If the feed is no longer used: ${suggest('feeds reset', [name])}`,
     }),
   },
   'partitions-unowned': {
     subject: 'partition-set',
-    describe: ({ name, short, word, count, client, age }) => ({
+    describe: ({ name, short, count, client, age }) => ({
       headline: `${short} has ${pluralize(count, 'unowned partition')}`,
       what: `no worker has owned ${pluralize(count, 'partition')} of ${name} for ${age}${client && `: the lease of its last worker, on ${client}, expired`}`,
       effect: 'the work of these partitions is not being done',
       advice: client
         ? 'start a worker. If the set is no longer used, this finding ends after a day'
-        : `check the workers, which \`quoratectl partitions show ${word}\` lists. Free an orphaned partition with \`quoratectl partitions release ${word} INDEX\``,
+        : `check the workers, which ${suggest('partitions show', [name])} lists. Free an orphaned partition with ${suggest('partitions release', [name, 'INDEX'])}`,
     }),
   },
   'partitions-failing': {
     subject: 'partition-set',
-    describe: ({ name, short, word, count, client, error, age, items }) => ({
+    describe: ({ name, short, count, client, error, age, items }) => ({
       headline: `${short} has ${pluralize(count, 'failing partition')}`,
       what: `the runs of ${pluralize(count, 'partition')} of ${name} have ended with an error for ${age}, most recently${client && ` on ${client}`} for ${error}${count > 1 ? listOf('. Failing partitions: ', items, count) : ''}`,
       effect: 'the work of these partitions is not being done',
-      advice: `check the log of that client. \`quoratectl partitions show ${word}\` lists the owners. If the set is no longer used, this finding ends after a day`,
+      advice: `check the log of that client. ${suggest('partitions show', [name])} lists the owners. If the set is no longer used, this finding ends after a day`,
     }),
   },
   'items-unowned': {
     subject: 'work-set',
-    describe: ({ name, short, word, count, client, error, age, items }) => ({
+    describe: ({ name, short, count, client, error, age, items }) => ({
       headline: `${short} has ${pluralize(count, 'item')} without a worker`,
       what: `no worker has owned ${pluralize(count, 'item')} of ${name} for ${age}${client && `: the lease of its last worker, on ${client}, expired`}${error && `, because ${error}`}${listOf('. Unowned items: ', items.map(quoted), count)}`,
       effect: 'the work of these items is not being done',
       advice: client
         ? 'start a worker. If the set is no longer used, delete its items, or this finding ends after a day'
-        : `${error ? 'raise maxKeys or maxBytes, or delete items' : 'check the logs of the workers'}. \`quoratectl work-sets show ${word}\` lists the workers and the items`,
+        : `${error ? 'raise maxKeys or maxBytes, or delete items' : 'check the logs of the workers'}. ${suggest('work-sets show', [name])} lists the workers and the items`,
     }),
   },
   'items-failing': {
     subject: 'work-set',
-    describe: ({ name, short, word, count, age, items }) => ({
+    describe: ({ name, short, count, age, items }) => ({
       headline: `${short} has ${pluralize(count, 'failing item')}`,
       what: `${pluralize(count, 'item')} of ${name} ${count === 1 ? 'has' : 'have'} been failing for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted), count)}`,
       effect: 'the work of these items is not being done',
-      advice: `\`quoratectl work-sets show ${word}\` lists each item with its owner and error. Fix the cause or the item's value, or delete the key of an item that is no longer needed`,
+      advice: `${suggest('work-sets show', [name])} lists each item with its owner and error. Fix the cause or the item's value, or delete the key of an item that is no longer needed`,
     }),
   },
   'worker-suspect': {
     subject: 'work-set',
-    describe: ({ name, short, word, client, age }) => ({
+    describe: ({ name, short, client, age }) => ({
       headline: `a worker of ${short} loses its items`,
       what: `the items of ${name} fail on the worker ${client}, and work on the others. Its trials have failed for ${age}`,
       effect: 'the other workers do its share, and each trial interrupts one item',
-      advice: `check the log of that client, and repair or restart it. \`quoratectl work-sets show ${word}\` lists the workers`,
+      advice: `check the log of that client, and repair or restart it. ${suggest('work-sets show', [name])} lists the workers`,
     }),
   },
   'election-failing': {
@@ -159,8 +159,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'lock-blocked': {
     subject: 'lock',
-    describe: ({ name, short, word, count, client, token, age, owner, remainingMs }) => {
-      const force = `\`quoratectl locks force ${word} --token ${token}\``;
+    describe: ({ name, short, count, client, token, age, owner, remainingMs }) => {
+      const force = suggest('locks force', [name], { token: `${token}` });
       const holder = owner === undefined ? `holder ${client}` : `owner ${JSON.stringify(owner)}`;
       return {
         headline: `requests for ${short} keep timing out`,
@@ -204,7 +204,7 @@ function findingOf(work: StuckWork): readonly Finding[] {
     subjectKind === 'work-set'
       ? work.items.map((item) => ({ ...item, name: shownKey({ id: item.name }) }))
       : work.items;
-  const facts = { ...work, items, name, short: shortName(name), word: shellWord(name), age: formatDuration(ageMs) };
+  const facts = { ...work, items, name, short: shortName(name), age: formatDuration(ageMs) };
   return [
     {
       level: kind.level ?? 'warning',

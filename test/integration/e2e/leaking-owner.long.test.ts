@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { CLIENT_NAME_HEADER, encodeClientName } from '../../../common/client-name.js';
+import { suggest } from '../../../ctl/output/suggestion.js';
 import { runCtl } from '../../ctl/fake-host.js';
 import { type ClusterMember, withCluster } from '../../harness/cluster.js';
 import { openFrame } from '../../server/rpc/session-client.js';
@@ -129,7 +130,7 @@ it.each(LEAKS)(
 
       expect(await ctl('top', '--times=1', '--interval=100ms')).toContain(`CLIENT REQUESTS/S ${owner} `);
       expect(await ctl('leases', 'revoke-all', owner)).toContain('add --yes');
-      expect(await ctl('doctor')).toContain(`leases revoke-all '${owner}'`);
+      expect(await ctl('doctor')).toContain(suggest('leases revoke-all', [owner]));
       expect(await ctl('leases', 'revoke-all', owner, '--yes')).toMatch(/revoking (\d+) leases .* revoked \1 leases/);
       expect(await good.kv.get('good/k')).not.toBeNull();
     }),
