@@ -1,6 +1,6 @@
 /** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
 import { nextWords } from './arguments/complete.js';
-import { parsedOptions, readCommandLine } from './arguments/command-line.js';
+import { guessCommandLine, parsedOptions } from './arguments/command-line.js';
 import type { Candidate } from './inspect/names.js';
 import type { Host } from './core/host.js';
 import { oneLine } from './output/text.js';
@@ -40,7 +40,7 @@ async function liveNames(
       meaning: maskSecrets('endpoints', endpoints),
     }));
   }
-  const line = readCommandLine(words, commands);
+  const line = guessCommandLine(words, commands);
   const opts = parsedOptions(line);
   const settings = settingsFrom({ opts, environment, contexts });
   const ending = new AbortController();

@@ -1,8 +1,8 @@
 /** Parses and runs one command, and returns its exit code. Host provides the arguments, environment and stdio. */
 import {
-  checkCommandLine,
-  checkOptionNames,
+  checkArguments,
   type CommandLine,
+  guessCommandLine,
   parsedOptions,
   readCommandLine,
   unknownCommand,
@@ -16,7 +16,7 @@ import { type Exit, exitCodes } from './core/exit.js';
 import { Failure, toFailure, usageError } from './core/failure.js';
 import type { Host } from './core/host.js';
 import { type Format, formats, Output } from './output/output.js';
-import { jsonText } from './output/text.js';
+import { jsonText, oneLine } from './output/text.js';
 import { contextsFile, readContexts } from './settings/contexts.js';
 import { settingsFrom } from './settings/settings.js';
 import { commands, groups } from './spec/commands.js';
@@ -27,43 +27,46 @@ export async function run(host: Host): Promise<number> {
     await complete(host, commands);
     return exitCodes.done;
   }
-  const line = readCommandLine(host.args, commands);
   try {
-    const exit = await perform(host, line);
+    const exit = await perform(host, readCommandLine(host.args, commands));
     return typeof exit === 'number' ? exit : exitCodes[exit];
   } catch (error) {
     const failure = toFailure(error);
-    host.printError(isJsonOutput(host, line) ? jsonOf(failure) : formatFailure(failure));
+    host.printError(isJsonOutput(host) ? jsonOf(failure) : formatFailure(failure));
     return exitCodes[failure.exit];
   }
 }
 
 async function perform(host: Host, line: CommandLine): Promise<Exit | number> {
   const { command, words, values } = line;
-  const wantsHelp = words[0] === 'help' || values.get('help') === true || words.length === 0;
-  if (wantsHelp) return explain(host, line, words[0] === 'help' ? words.slice(1) : words);
+  if (words[0] === 'help') return explain(host, words.slice(1));
+  if (values.get('help') === true && command !== undefined && line.args.length > 0) {
+    // In `put KEY "$VALUE"`, the value may be `-h`. The script must not take the help for a successful write.
+    await explain(host, words);
+    throw usageError(
+      `${command.name} was not run, because of --help`,
+      'put -- before arguments that start with a dash',
+    );
+  }
+  if (values.get('help') === true || words.length === 0) return explain(host, words);
   if (command === undefined) {
-    checkOptionNames(line, commands);
     const help = words.length === 1 ? groupHelp(words[0] ?? '', commands) : undefined;
     if (help === undefined) throw unknownCommand(words, commands);
     host.printError(`${help}\n`);
     return 'usage';
   }
-  checkCommandLine(line, commands);
+  checkArguments(line, command);
   return execute(host, line, command);
 }
 
-async function explain(host: Host, line: CommandLine, words: readonly string[]): Promise<Exit> {
+async function explain(host: Host, words: readonly string[]): Promise<Exit> {
   if (words.length === 0) {
     await host.print(`${overview(groups)}\n`);
     return 'done';
   }
-  const { command } = readCommandLine(words, commands);
+  const { command } = guessCommandLine(words, commands);
   const help = command === undefined ? groupHelp(words[0] ?? '', commands) : commandHelp(command);
-  if (help === undefined) {
-    checkOptionNames(line, commands);
-    throw unknownCommand(words, commands);
-  }
+  if (help === undefined) throw unknownCommand(words, commands);
   await host.print(`${help}\n`);
   return 'done';
 }
@@ -71,7 +74,9 @@ async function explain(host: Host, line: CommandLine, words: readonly string[]):
 async function execute(host: Host, line: CommandLine, spec: CommandSpec): Promise<Exit | number> {
   const { environment } = host;
   const opts = parsedOptions(line);
-  const contexts = await readContexts(contextsFile(environment), (text) => host.printError(`quoratectl: ${text}\n`));
+  const contexts = await readContexts(contextsFile(environment), (text) =>
+    host.printError(`quoratectl: ${oneLine(text)}\n`),
+  );
   const makesContexts = spec.name.startsWith('context ') && spec.name !== 'context show';
   const settings = settingsFrom({ opts, environment, contexts, makesContexts });
   const format = formatFrom(settings.get('output')?.value);
@@ -131,13 +136,13 @@ function formatFrom(text = 'table'): Format {
 }
 
 /** Whether errors are printed as JSON. It does not use the settings, because loading them may be what failed. */
-function isJsonOutput({ environment }: Host, { values }: CommandLine): boolean {
-  const format = values.get('output') ?? environment['QUORATE_OUTPUT'];
+function isJsonOutput({ args, environment }: Host): boolean {
+  const format = guessCommandLine(args, commands).values.get('output') ?? environment['QUORATE_OUTPUT'];
   return format === 'json' || format === 'jsonl';
 }
 
 function formatFailure({ message, hint }: Failure): string {
-  return `quoratectl: ${message}${hint === undefined ? '' : `\n  ${hint}`}\n`;
+  return `quoratectl: ${oneLine(message)}${hint === undefined ? '' : `\n  ${oneLine(hint)}`}\n`;
 }
 
 function jsonOf({ message, hint, code, outcome, exit }: Failure): string {

@@ -1,11 +1,10 @@
 /** Parses a command line into a command, its arguments and its options. Options may appear anywhere. */
-import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
-import { parseBoolean } from '#common/flag-values.js';
 import { usageError } from '../core/failure.js';
 import { ParsedOptions, type Values } from '../core/options.js';
 import { globalOptions, namespaceOption, watchOption } from '../spec/global-options.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
+import { OptionError, readTokens } from './tokens.js';
 
 export interface CommandLine {
   /** Undefined if the words match no command. */
@@ -21,47 +20,57 @@ export interface CommandLine {
 
 const DISTANCE_MAX = 3;
 
-type Token = NonNullable<ReturnType<typeof tokensOf>>[number];
-
-/** Parses without validating, because errors must be printed in the output format that the same line selects. */
+/** Parses a command line. Throws a usage Failure for an invalid option, and for one that the command does not take. */
 export function readCommandLine(args: readonly string[], commands: readonly CommandSpec[]): CommandLine {
-  const tokens = tokensOf(args, commands);
-  const positionals = tokens.filter((token) => token.kind === 'positional');
-  const words = positionals.map((token) => token.value);
+  try {
+    const line = split(args, commands, true);
+    const taken = optionsFor(line.command).map(({ name }) => name);
+    const foreign = [...line.values.keys()].find((name) => !taken.includes(name));
+    if (line.command !== undefined && foreign !== undefined) throw new OptionError(`--${foreign}`);
+    return line;
+  } catch (error) {
+    if (!(error instanceof OptionError)) throw error;
+    throw optionFailure(error.option, guessCommandLine(args, commands).command, commands);
+  }
+}
+
+/** Reads a line that may be incomplete or invalid, for shell completion and error messages. Never run the result. */
+export function guessCommandLine(args: readonly string[], commands: readonly CommandSpec[]): CommandLine {
+  return split(args, commands, false);
+}
+
+function split(args: readonly string[], commands: readonly CommandSpec[], strict: boolean): CommandLine {
+  const ownCount = countOwnWords(args, commands);
+  const { positionals, end, values } = readTokens(args.slice(0, ownCount), optionsOf(commands), strict);
+  const words = positionals.map(({ value }) => value);
   const found = commandFrom(words, commands);
   const command = found?.command;
-  const last = positionals[(found?.length ?? 0) - 1];
-  if (command?.passesOn === true && last !== undefined) {
-    const own = tokens.filter(({ index }) => index <= last.index);
-    const values = valuesOf(own, optionsOf(commands));
-    return { command, words, args: [], rest: args.slice(last.index + 1), values, hasSplitArgs: false };
-  }
-  const end = tokens.find(({ kind }) => kind === 'option-terminator')?.index ?? Infinity;
   const takesRest = /(^|\s)-- /.test(command?.args ?? '');
   const argTokens = positionals.slice(found?.length ?? 0);
   return {
     command,
     words,
     args: argTokens.filter(({ index }) => !takesRest || index < end).map(({ value }) => value),
-    rest: takesRest ? args.slice(end + 1) : [],
-    values: valuesOf(tokens, optionsOf(commands)),
+    rest: args.slice(takesRest ? end + 1 : ownCount),
+    values,
     hasSplitArgs: argTokens.some(({ index }) => index < end) && argTokens.some(({ index }) => index > end),
   };
 }
 
-/** Throws a usage Failure for an option that the command does not take, and for too few or too many arguments. */
-export function checkCommandLine(line: CommandLine, commands: readonly CommandSpec[]): void {
-  const { command, args, rest, values } = line;
-  if (command === undefined) return;
-  const taken = optionsFor(command);
-  for (const [name, value] of values) {
-    const option = taken.find((known) => known.name === name);
-    if (option === undefined && command.passesOn === true) {
-      throw usageError(`${dashed(name)} must come after \`${command.name}\``);
-    }
-    if (option === undefined) throw unknownOption(name, command, taken, commands);
-    checkValue(option, value);
-  }
+/** Returns the number of words to parse. The words after the name of a `passesOn` command belong to another program. */
+function countOwnWords(args: readonly string[], commands: readonly CommandSpec[]): number {
+  const { positionals } = readTokens(args, optionsOf(commands), false);
+  const found = commandFrom(
+    positionals.map(({ value }) => value),
+    commands,
+  );
+  const last = found?.command.passesOn === true ? positionals[found.length - 1] : undefined;
+  return last === undefined ? args.length : last.index + 1;
+}
+
+/** Throws a usage Failure for too few or too many arguments, and for an empty one in a command that changes data. */
+export function checkArguments(line: CommandLine, command: CommandSpec): void {
+  const { args, rest } = line;
   // This command passes its words to another program, which validates them.
   if (command.passesOn === true) return;
   if (command.refusesProgram === true && line.hasSplitArgs) {
@@ -88,25 +97,20 @@ export function checkCommandLine(line: CommandLine, commands: readonly CommandSp
   }
   if (/(^|\s)-- [A-Z]/.test(command.args) && rest.length === 0)
     throw usageError(`a command is missing after --: ${usage}`);
+  if (command.isRepeatable !== true && command.isReadOnly !== true) refuseEmptyWords(line, wanted);
 }
 
-/**
- * Throws Failure for an unknown option or a missing value. Call it before reporting an unknown command, because the
- * word after a misspelled option may be a password.
- */
-export function checkOptionNames({ values }: CommandLine, commands: readonly CommandSpec[]): void {
-  const known = optionsOf(commands);
-  for (const [name, value] of values) {
-    const option = known.find((one) => one.name === name);
-    if (option === undefined)
-      throw usageError(`there is no option ${dashed(name)}`, '`quoratectl help` lists the options');
-    checkValue(option, value);
+/** An unset shell variable becomes an empty word, which would select every key, or the keys of every namespace. */
+function refuseEmptyWords({ command, args, values }: CommandLine, placeholders: readonly string[]): void {
+  const options = optionsFor(command);
+  const prefix = options.find(({ name, value }) => value === 'PREFIX' && values.get(name) === '');
+  if (prefix !== undefined) throw usageError(`--${prefix.name} is empty`, 'give it a value, or omit the option');
+  for (const [place, arg] of args.entries()) {
+    const placeholder = placeholders[place]?.replace(/[[\]]/g, '');
+    const takesAll = placeholder === 'KEY' && options.some(({ name }) => name === 'all');
+    if (arg !== '' || placeholder === 'VALUE' || (takesAll && values.get('all') === true)) continue;
+    throw usageError(`${placeholder} is empty`, takesAll ? 'to select every key, use --all' : undefined);
   }
-}
-
-function checkValue({ name, value: wanted }: OptionSpec, value: string | boolean): void {
-  if (wanted === undefined && typeof value === 'string') throw usageError(`--${name} takes no value`);
-  if (wanted !== undefined && typeof value === 'boolean') throw usageError(`--${name} needs a value: ${wanted}`);
 }
 
 export function unknownCommand(words: readonly string[], commands: readonly CommandSpec[]): Error {
@@ -152,70 +156,28 @@ function optionsOf(commands: readonly CommandSpec[]): readonly OptionSpec[] {
   return [...globalOptions, namespaceOption, watchOption, ...commands.flatMap(({ options = [] }) => options)];
 }
 
-/** Tokenizes before the command is known. This works because an option takes a value in all commands or in none. */
-function tokensOf(args: readonly string[], commands: readonly CommandSpec[]) {
-  const known = optionsOf(commands).flatMap(({ name, value, aliases = [] }) =>
-    [name, ...aliases].map((alias) => {
-      const type = value === undefined ? ('boolean' as const) : ('string' as const);
-      return [alias, alias.length === 1 ? { type, short: alias } : { type }] as const;
-    }),
-  );
-  const options = Object.fromEntries(known);
-  return parseArgs({ args: [...args], options, strict: false, allowPositionals: true, tokens: true }).tokens;
-}
-
-function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Values {
-  const values = new Map<string, string | boolean>();
-  for (const token of tokens) {
-    if (token.kind !== 'option') continue;
-    const option = options.find(({ name, aliases = [] }) => name === token.name || aliases.includes(token.name));
-    const isSwitch = option !== undefined && option.value === undefined;
-    const value =
-      token.value === undefined || (!token.inlineValue && isOption(token.value, options)) ? true : token.value;
-    const name = option?.name ?? token.name;
-    const earlier = values.get(name);
-    // An option that was given without its value stays an error, even if it is repeated with a value.
-    if (!isSwitch && earlier === true) continue;
-    if (typeof value !== 'string') values.set(name, value);
-    else if (name === 'endpoints' && typeof earlier === 'string')
-      values.set(name, [earlier, value].filter(Boolean).join(','));
-    // As in etcdctl, a boolean flag may have a value, such as `--prefix=false`.
-    else values.set(name, isSwitch ? (parseBoolean(value) ?? value) : value);
+/** Explains why an option was refused. `written` has the option's dashes, but not its value. */
+function optionFailure(written: string, command: CommandSpec | undefined, commands: readonly CommandSpec[]): Error {
+  const name = /^(?:--|-(?=.$))(.*)/.exec(written)?.[1];
+  const isNamed = (option: OptionSpec): boolean => [option.name, ...(option.aliases ?? [])].includes(name ?? '');
+  const taken = command === undefined ? optionsOf(commands) : optionsFor(command);
+  const option = taken.find(isNamed);
+  if (option?.value !== undefined) {
+    const hint = `write a value that starts with a dash as --${option.name}=VALUE`;
+    return usageError(`--${option.name} needs a value: ${option.value}`, hint);
   }
-  return values;
-}
-
-/**
- * Whether the word in the position of an option's value is really the next option, as in `--endpoints $UNSET
- * --user=root:secret`. Error messages must not quote such a word, because it may contain a password.
- */
-function isOption(word: string, options: readonly OptionSpec[]): boolean {
-  const name = /^--([^=]+)/.exec(word)?.[1];
-  return name !== undefined && (name.endsWith('password') || options.some((option) => option.name === name));
-}
-
-function unknownOption(
-  name: string,
-  command: CommandSpec,
-  taken: readonly OptionSpec[],
-  commands: readonly CommandSpec[],
-): Error {
-  if (/^\d$/.test(name))
-    return usageError(`-${name} is not an option`, 'put -- before arguments that start with a dash');
+  if (option !== undefined) return usageError(`--${option.name} takes no value`);
+  if (command?.passesOn === true) return usageError(`${written} must come after \`${command.name}\``);
+  if (!/^--[a-z]/i.test(written))
+    return usageError(`there is no option ${written}`, 'put -- before arguments that start with a dash');
+  if (command === undefined) return usageError(`there is no option ${written}`, '`quoratectl help` lists the options');
   // Single-letter aliases are not suggested, because their edit distance to any short word is small.
   const names = taken.flatMap(({ name: own, aliases = [] }) => [own, ...aliases]).filter((own) => own.length > 1);
-  const begun = name.length === 1 ? undefined : names.find((own) => own.startsWith(name));
-  const near = begun ?? closest(name, names);
-  const isElsewhere = optionsOf(commands).some((option) => option.name === name);
-  const reason = isElsewhere ? `${command.name} does not take ${dashed(name)}` : `there is no option ${dashed(name)}`;
+  const near = names.find((own) => `--${own}`.startsWith(written)) ?? closest(written.slice(2), names);
   return usageError(
-    reason,
+    optionsOf(commands).some(isNamed) ? `${command.name} does not take ${written}` : `there is no option ${written}`,
     near === undefined ? `\`quoratectl help ${command.name}\` lists them` : `did you mean --${near}?`,
   );
-}
-
-function dashed(name: string): string {
-  return name.length === 1 ? `-${name}` : `--${name}`;
 }
 
 function closest(text: string, known: readonly string[]): string | undefined {

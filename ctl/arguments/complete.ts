@@ -1,7 +1,7 @@
 /** Computes shell completion candidates from the command table. */
 import type { Candidate } from '../inspect/names.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
-import { optionsFor, readCommandLine } from './command-line.js';
+import { guessCommandLine, optionsFor } from './command-line.js';
 
 export interface Wanted {
   readonly candidates: readonly Candidate[];
@@ -11,7 +11,7 @@ export interface Wanted {
 
 /** Returns the completions for the partial word `typed`, given the `words` before it. */
 export function nextWords(words: readonly string[], typed: string, commands: readonly CommandSpec[]): Wanted {
-  const line = readCommandLine(words, commands);
+  const line = guessCommandLine(words, commands);
   const { command } = line;
   const known = optionsFor(command);
   const value = valueWanted(words.at(-1) ?? '', known);

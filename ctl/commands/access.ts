@@ -3,7 +3,7 @@ import type { Access, Permission } from '@quorate/client';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { splitLogin } from '#common/connection-settings.js';
 import { decodeSavedSecret } from '#common/saved-text.js';
-import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../inspect/ranges.js';
+import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, writtenRangeFrom } from '../inspect/ranges.js';
 import { Failure, toFailure, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
@@ -43,7 +43,7 @@ export const userAdd: Command = async (call) => {
   const { args, opts, cluster } = call;
   const noPassword = opts.has('no-password');
   const [name = '', inlinePassword] = noPassword ? args : splitLogin(args[0] ?? '');
-  const password = noPassword ? null : (inlinePassword ?? (await newPassword(call, name)));
+  const password = noPassword ? null : await newPassword(call, name, inlinePassword);
   const { admin } = await cluster();
   await admin.users.add(name, password);
   return doneView(oneLine(`added user ${name}`), { user: name });
@@ -53,21 +53,31 @@ export const userPasswd: Command = async (call) => {
   const [argument = ''] = call.args;
   const { admin } = await call.cluster();
   // A user name may contain a colon, so an existing user takes precedence over the form NAME:PASSWORD.
+  const noPassword = call.opts.has('no-password');
   const isName =
-    !argument.includes(':') || (await admin.users.roles(argument).catch(ignore('USER_NOT_FOUND'))) !== undefined;
+    noPassword ||
+    !argument.includes(':') ||
+    (await admin.users.roles(argument).catch(ignore('USER_NOT_FOUND'))) !== undefined;
   const [name, inlinePassword] = isName ? [argument] : splitLogin(argument);
-  const password = inlinePassword ?? (await newPassword(call, name));
+  const password = noPassword ? '' : await newPassword(call, name, inlinePassword);
   const { response } = await admin.rpc.write(AuthDefinition, 'userChangePassword', { name, password });
   if (response.noPassword === true) {
     throw new Failure('failed', `the user ${JSON.stringify(name)} was added with --no-password and cannot have one`, {
       hint: 'to allow password logins, delete the user and add it again',
     });
   }
-  const result = password === '' ? 'cannot log in with a password, because the new one is empty' : 'has a new password';
+  const result = noPassword ? 'cannot log in with a password until it gets a new one' : 'has a new password';
   return doneView(oneLine(`user ${name} ${result}`), { user: name });
 };
 
-async function newPassword({ host }: Call, name: string): Promise<string> {
+/** Refuses an empty password, which an unset shell variable produces: anyone could log in as a user that was added with it. */
+async function newPassword(call: Call, name: string, inline: string | undefined): Promise<string> {
+  const password = inline ?? (await readPassword(call, name));
+  if (password !== '') return password;
+  throw usageError('the password is empty', 'for a user that cannot log in with a password, use --no-password');
+}
+
+async function readPassword({ host }: Call, name: string): Promise<string> {
   if (!host.isInputTerminal) return decodeSavedSecret(await host.readInput());
   const password = await host.readSecret(`New password for ${name}: `);
   if (password === (await host.readSecret('Repeat the password: '))) return password;
@@ -160,7 +170,7 @@ export const roleGrantPermission: Command = async ({ args, opts, cluster }) => {
   const access = ACCESS.find((known) => known === right);
   if (access === undefined)
     throw usageError(`the permission must be read, write or readwrite, not ${JSON.stringify(right)}`);
-  const range = inNamespace(opts.text('namespace') ?? '', rangeFrom(keys, opts));
+  const range = inNamespace(opts.text('namespace') ?? '', writtenRangeFrom(keys, opts));
   const { admin } = await cluster();
   await admin.roles.grantPermission(name, access, clientRange(range));
   const text = `role ${name} may ${right} ${keysText(range)}`;
@@ -169,7 +179,7 @@ export const roleGrantPermission: Command = async ({ args, opts, cluster }) => {
 
 export const roleRevokePermission: Command = async ({ args, opts, cluster }) => {
   const [role = '', ...keys] = args;
-  const range = inNamespace(opts.text('namespace') ?? '', rangeFrom(keys, opts));
+  const range = inNamespace(opts.text('namespace') ?? '', writtenRangeFrom(keys, opts));
   const { admin } = await cluster();
   await admin.roles.revokePermission(role, clientRange(range));
   const text = `revoked the permission of role ${role} for ${keysText(range)}`;

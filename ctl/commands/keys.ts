@@ -18,7 +18,7 @@ import { formatId } from '#common/format.js';
 import { type Entry, type Found, type ReadOptions, readRange } from '../inspect/keys.js';
 import { localReadNote } from '../inspect/members.js';
 import { parseLeaseId } from '../inspect/leases.js';
-import { clientRange, isSingle, rangeFrom } from '../inspect/ranges.js';
+import { checkRangeOption, clientRange, isSingle, rangeFrom, writtenRangeFrom } from '../inspect/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
 import { type ParsedOptions, wholeNumber } from '../core/options.js';
 import { escapeMultiline, formatBytes, jsonText, oneLine, pluralize } from '../output/text.js';
@@ -127,7 +127,8 @@ export const append: Command = async ({ args, opts, host, cluster }) => {
 
 export const del: Command = async (call) => {
   const { args, opts, output } = call;
-  const wire = rangeFrom(args, opts);
+  const wire = writtenRangeFrom(args, opts);
+  checkRangeOption(args.length === 2, opts);
   const [key = ''] = args;
   const expected = opts.number('if-rev', 1);
   const prevKv = opts.has('prev-kv');

@@ -3,7 +3,7 @@ import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revi
 import { parseBoolean } from '#common/flag-values.js';
 import { formatId } from '#common/format.js';
 import { parseLeaseId } from '../inspect/leases.js';
-import { BOUNDLESS, keyAfter } from '../inspect/ranges.js';
+import { BOUNDLESS, checkRangeOption, keyAfter } from '../inspect/ranges.js';
 import { usageError } from '../core/failure.js';
 import { ParsedOptions } from '../core/options.js';
 import { splitWords, unquote } from './txn-strings.js';
@@ -34,7 +34,7 @@ const requests = new Map<string, Request>([
       build: buildGet,
     },
   ],
-  ['del', { flags: ['prefix', 'from-key', 'prev-kv'], build: buildDelete }],
+  ['del', { flags: ['prefix', 'from-key', 'range', 'all', 'prev-kv'], build: buildDelete }],
 ]);
 
 const flagsWithValue = new Set(['lease', 'rev', 'limit', 'order', 'sort-by', 'consistency']);
@@ -145,7 +145,13 @@ function buildGet(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
 }
 
 function buildDelete(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
-  return del(parseRange(args, opts), { prevKv: opts.has('prev-kv') });
+  const [key, end] = args;
+  const isAll = opts.has('all');
+  if (isAll && args.some(({ length }) => length > 0)) throw usageError('--all cannot be combined with a key');
+  if (!isAll && key?.length === 0) throw usageError('the key is empty', 'to select every key, use --all');
+  const range = isAll ? { prefix: '' } : parseRange(args, opts);
+  checkRangeOption(end !== undefined && end.length > 0, opts);
+  return del(range, { prevKv: opts.has('prev-kv') });
 }
 
 function parseRange([key, end]: readonly Buffer[], opts: ParsedOptions): Exclude<KeyRange, string> {

@@ -38,6 +38,10 @@ export function parseTxn(input: Uint8Array): TxnScript {
   const [conditions = [], success = [], failure = [], ...others] = parts;
   const extra = others.flat()[0];
   if (extra !== undefined) throw lineFailure(extra, 'a transaction has only three parts, and each empty line ends one');
+  // An unset shell variable in place of the condition leaves an empty line, which moves the requests to the third part.
+  const [unreachable] = conditions.length + success.length === 0 ? failure : [];
+  if (unreachable !== undefined)
+    throw lineFailure(unreachable, 'this request never runs', 'empty lines separate conditions, then and else');
   const script = {
     conditions: parseLines(conditions, conditionFrom),
     success: parseLines(success, parseRequest),

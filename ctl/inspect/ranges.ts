@@ -24,6 +24,24 @@ export function rangeFrom([key = '', end]: readonly string[], opts: ParsedOption
   return { key: Buffer.from(key), rangeEnd: Buffer.from(end ?? '') };
 }
 
+/** Parses the range of a deletion or permission, which also takes `--all`. The command line has refused an empty KEY without it. */
+export function writtenRangeFrom(args: readonly string[], opts: ParsedOptions): WireRange {
+  if (!opts.has('all')) {
+    if (args.length === 0) throw usageError('KEY is missing', 'to select every key, use --all');
+    return rangeFrom(args, opts);
+  }
+  if (args.some((arg) => arg !== '')) throw usageError('--all cannot be combined with a key');
+  return prefixRange(Buffer.alloc(0));
+}
+
+/** Throws a usage Failure unless `del` has both `--range` and a range end, or neither. In Redis, `del A B` means two keys. */
+export function checkRangeOption(hasEnd: boolean, opts: ParsedOptions): void {
+  if (opts.has('range') && !hasEnd) throw usageError('--range needs KEY and END');
+  if (hasEnd && !opts.has('range')) {
+    throw usageError('del takes one key', 'to delete all keys from KEY up to END, add --range');
+  }
+}
+
 export function isSingle({ rangeEnd }: WireRange): boolean {
   return rangeEnd.length === 0;
 }

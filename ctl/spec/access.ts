@@ -1,5 +1,5 @@
 /** The specs of the `auth`, `user` and `role` commands, which have the same names as in etcdctl. */
-import { rangeOptions } from './shared-options.js';
+import { allKeysOption, rangeOptions } from './shared-options.js';
 import type { CommandSpec } from './spec.js';
 
 const PASSWORD = 'The password is read from the terminal, or from stdin.';
@@ -58,6 +58,7 @@ export const accessCommands: readonly CommandSpec[] = [
 
 USER may also be NAME:PASSWORD, unless a user has that whole name. This form exposes the password in
 the process list.`,
+    options: [{ name: 'no-password', summary: 'block password logins until the next change' }],
     load: async () => (await import('../commands/access.js')).userPasswd,
   },
   {
@@ -99,17 +100,17 @@ the process list.`,
   },
   {
     name: 'role grant-permission',
-    args: 'ROLE read|write|readwrite KEY [END]',
+    args: 'ROLE read|write|readwrite [KEY [END]]',
     summary: 'grant a role access to a key or range',
-    options: rangeOptions,
+    options: [...rangeOptions, allKeysOption],
     isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleGrantPermission,
   },
   {
     name: 'role revoke-permission',
-    args: 'ROLE KEY [END]',
+    args: 'ROLE [KEY [END]]',
     summary: 'revoke the permission for exactly this key or range',
-    options: rangeOptions,
+    options: [...rangeOptions, allKeysOption],
     isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleRevokePermission,
   },

@@ -1,5 +1,5 @@
 /** The specs of the key commands. */
-import { eventsOption, localOption, rangeOptions } from './shared-options.js';
+import { allKeysOption, eventsOption, localOption, rangeOptions } from './shared-options.js';
 import type { CommandSpec, OptionSpec } from './spec.js';
 
 const prevKv: OptionSpec = { name: 'prev-kv', summary: 'also show the previous value' };
@@ -75,9 +75,15 @@ bytes, without a trailing newline.`,
   },
   {
     name: 'del',
-    args: 'KEY [END]',
+    args: '[KEY [END]]',
     summary: 'delete a key, or the keys of a range',
-    options: [...rangeOptions, ifRev, prevKv],
+    options: [
+      ...rangeOptions,
+      { name: 'range', summary: 'select the keys from KEY up to, but not including, END' },
+      allKeysOption,
+      ifRev,
+      prevKv,
+    ],
     load: async () => (await import('../commands/keys.js')).del,
   },
   {
@@ -109,6 +115,7 @@ keys that you may read, in slices. The command does not work with etcd.`,
       localOption,
       consistency,
     ],
+    isReadOnly: true,
     load: async () => (await import('../commands/key-usage.js')).du,
   },
   {
@@ -125,6 +132,7 @@ keys that you may read, in slices. The command does not work with etcd.`,
       prevKv,
     ],
     refusesProgram: true,
+    isReadOnly: true,
     load: async () => (await import('../commands/changes.js')).watch,
   },
   {
@@ -132,6 +140,7 @@ keys that you may read, in slices. The command does not work with etcd.`,
     args: 'KEY',
     summary: 'show the past values and deletions of a key',
     details: 'History goes back to the last compaction. The command also works with etcd.',
+    isReadOnly: true,
     load: async () => (await import('../commands/changes.js')).history,
   },
   {
@@ -152,7 +161,8 @@ condition did not hold.
 
 Requests are put, get and del, with the flags of etcdctl. Double quotes take Go's escapes, such as
 \\n and \\xff. A word continues after a closing quote, so "a b"/c is one key. If a line is invalid,
-the error names it and nothing changes.`,
+the error names it and nothing changes. As on the command line, del needs --range for KEY END, and
+--all for every key.`,
     options: [{ name: 'interactive', summary: 'accepted for etcdctl compatibility; has no effect', aliases: ['i'] }],
     load: async () => (await import('../commands/keys.js')).txn,
   },

@@ -103,6 +103,7 @@ may keep running until it is notified, so check first what it is doing.`,
     args: 'ELECTION',
     summary: 'print the leader of an election, and every change',
     options: [eventsOption],
+    isReadOnly: true,
     load: async () => (await import('../commands/elections.js')).observe,
   },
   {

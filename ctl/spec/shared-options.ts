@@ -6,6 +6,8 @@ export const rangeOptions: readonly OptionSpec[] = [
   { name: 'from-key', summary: 'select all keys greater than or equal to KEY' },
 ];
 
+export const allKeysOption: OptionSpec = { name: 'all', summary: 'select every key, instead of KEY' };
+
 export const localOption: OptionSpec = {
   name: 'local',
   summary: 'read the local state of one member; works without a leader but may be stale',

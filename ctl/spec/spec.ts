@@ -26,8 +26,10 @@ export interface CommandSpec {
   /** Further help text, in lines of at most 100 characters. */
   readonly details?: string;
   readonly options?: readonly OptionSpec[];
-  /** The command accepts `--watch`, which repeats it. */
+  /** The command only reads, and accepts `--watch`, which repeats it. */
   readonly isRepeatable?: boolean;
+  /** The command only reads. Other commands refuse empty arguments, except for VALUE, and an empty PREFIX option. */
+  readonly isReadOnly?: boolean;
   /** The command accepts `--namespace`. */
   readonly isNamespaced?: boolean;
   /** etcdctl runs the words after `KEY --` as a program. This command cannot, and refuses them. */

@@ -106,7 +106,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn compared with etcdctl 
   }
 
   async function runEtcdctl(script: string): Promise<Effect> {
-    const { input, base } = await prepare(script);
+    const { input, base } = await prepare(script.replace(/[®∀]/g, 'del'));
     const args = ['txn', '-w', 'json', '--dial-timeout=20s'];
     const { exitCode, stdout } = await etcdctl([endpoint], args, input, newerEtcdFolder);
     const keys = await listKeys(base);
@@ -117,7 +117,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn compared with etcdctl 
   }
 
   async function runQuoratectl(script: string): Promise<{ readonly effect: Effect; readonly errors: string }> {
-    const { input, base } = await prepare(script);
+    const { input, base } = await prepare(script.replaceAll('®', 'del --range').replaceAll('∀', 'del --all'));
     const { output, errors } = await runCtl(['txn', '-o', 'json'], {
       environment: { QUORATE_ENDPOINTS: endpoint },
       input,

@@ -21,7 +21,7 @@ it.each([
 });
 
 it('quoratectl txn accepts keys that begin with a dash, and a quoted flag value', () => {
-  expect(parse('\nget -k\ndel -1 -5\nput k v --lease="a"\n').success).toMatchObject([
+  expect(parse('\nget -k\ndel -1 -5 --range\nput k v --lease="a"\n').success).toMatchObject([
     get(bytes('-k')),
     del({ start: bytes('-1'), end: bytes('-5') }),
     { wire: { options: { lease: leaseId('000000000000000a') } } },

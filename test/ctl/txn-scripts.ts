@@ -1,4 +1,7 @@
-/** Generates transaction scripts for etcdctl. `@` stands for a recent revision and `%` for a lease ID. */
+/**
+ * Generates transaction scripts for etcdctl. `@` stands for a recent revision and `%` for a lease ID. `®` and `∀` stand
+ * for a `del` that needs `--range` or `--all` in quoratectl.
+ */
 import fc from 'fast-check';
 
 const { raw } = String;
@@ -40,13 +43,17 @@ const condition = fc.oneof(
   ),
 );
 
-const range = fc.oneof(
+const bounded = joined(' ', key, oneOf('b', 'c', raw`"\x00"`));
+const everyKey = oneOf('"" --prefix', '--from-key ""');
+const keyOrPrefix = fc.oneof(
   key,
-  joined(' ', key, oneOf('b', 'c', raw`"\x00"`, '""')),
+  joined(' ', key, oneOf('""')),
   joined(' ', key, fc.oneof(booleanFlag('prefix'), booleanFlag('from-key'))),
-  oneOf('--prefix a', '"" --prefix', '--from-key ""', '--prefix -- a'),
+  oneOf('--prefix a', '--prefix -- a'),
 );
+const range = fc.oneof({ weight: 3, arbitrary: keyOrPrefix }, bounded, everyKey);
 const putFlags = someOf(booleanFlag('prev-kv'), fc.oneof(valueFlag('lease', '%', '0'), booleanFlag('ignore-lease')));
+const deleteFlags = someOf(booleanFlag('prev-kv'));
 const limit = valueFlag('limit', '0', '1', '2');
 const sortBy = valueFlag('sort-by', 'KEY', 'create', 'MODIFY', 'value', 'VERSION');
 const getFlags = someOf(
@@ -59,7 +66,11 @@ const getFlags = someOf(
 const write = fc.oneof(
   { weight: 3, arbitrary: joined(' ', oneOf('put'), key, value, putFlags) },
   { weight: 1, arbitrary: joined(' ', oneOf('put'), key, oneOf('--ignore-value'), putFlags) },
-  { weight: 2, arbitrary: joined(' ', oneOf('del'), someOf(booleanFlag('prev-kv')), range) },
+  { weight: 2, arbitrary: joined(' ', oneOf('del'), deleteFlags, keyOrPrefix) },
+  {
+    weight: 1,
+    arbitrary: fc.oneof(joined(' ', oneOf('®'), deleteFlags, bounded), joined(' ', oneOf('∀'), deleteFlags, everyKey)),
+  },
 );
 const read = joined(' ', oneOf('get'), getFlags, range);
 /** One write to existing keys, because a transaction may not write a key twice. */
