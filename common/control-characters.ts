@@ -3,7 +3,7 @@
 const shortNames: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 /** Control characters and bidirectional formatting characters. */
-const CONTROL_CHARACTERS = /[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
+export const CONTROL_CHARACTERS: RegExp = /[\p{Cc}\p{Bidi_Control}]/gu;
 
 /** Returns the escape sequence of one character, such as `\n` or `\x1b`. */
 export function escaped(character: string): string {

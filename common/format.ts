@@ -1,12 +1,10 @@
 /** Formats values for messages and command output. */
+import { CONTROL_CHARACTERS } from './control-characters.js';
 
 /** Formats the ID of a lease, member or cluster as 16 hexadecimal digits. Lease IDs are signed on the wire. */
 export function formatId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
 }
-
-/** Control characters and bidirectional formatting characters. */
-export const CONTROL_CHARACTERS: RegExp = /[\p{Cc}\p{Bidi_Control}]/gu;
 
 /**
  * Quotes the text for a POSIX shell, if necessary. Control characters and backticks, which delimit a command in a

@@ -3,7 +3,7 @@ import { nextWords } from './arguments/complete.js';
 import { guessCommandLine, parsedOptions } from './arguments/command-line.js';
 import type { Candidate } from './inspect/names.js';
 import type { Host } from './core/host.js';
-import { oneLine } from './output/text.js';
+import { oneLine } from '#common/control-characters.js';
 import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js';
 import { settingsFrom } from './settings/settings.js';
 import type { CommandSpec } from './spec/spec.js';

@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** Connects `run`, `dev`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
+import { escapeMultiline } from '#common/control-characters.js';
 import { exitProcess } from '#common/platform/exit.js';
 import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.js';
 import { optimizeEarly } from './host/v8-tiering.js';
@@ -25,7 +26,7 @@ const host: HostProcess = {
     process.stdout.write(text);
   },
   printError: (text) => {
-    process.stderr.write(text);
+    process.stderr.write(escapeMultiline(text));
   },
   createLogger: openLogger,
   onSignal: (listener) => {

@@ -5,7 +5,8 @@ import { splitLogin } from '#common/connection-settings.js';
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, writtenRangeFrom } from '../inspect/ranges.js';
 import { Failure, toFailure, ignore, usageError } from '../core/failure.js';
-import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { jsonBytes, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 

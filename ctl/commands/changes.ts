@@ -3,7 +3,8 @@ import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
 import { type Change, readHistory } from '../inspect/key-history.js';
 import { clientRange, rangeFrom } from '../inspect/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
-import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { jsonBytes, formatBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
 

@@ -13,7 +13,7 @@ import {
 } from '../settings/contexts.js';
 import { flagOf } from '../settings/settings.js';
 import { suggest } from '../output/suggestion.js';
-import { oneLine } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 

@@ -17,7 +17,8 @@ import { eventText, mergeEvents } from '../inspect/events.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Color, Output } from '../output/output.js';
-import { oneLine, formatSize } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { formatSize } from '../output/text.js';
 import type { Call, Command } from './command.js';
 
 const colors: Readonly<Record<Level, Color>> = {

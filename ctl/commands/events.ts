@@ -3,7 +3,8 @@ import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import { queryMembers } from '../inspect/doctor/query-members.js';
 import { eventGaps, eventText, type MergedEvent, mergeEvents } from '../inspect/events.js';
-import { jsonBytes, oneLine } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { jsonBytes } from '../output/text.js';
 import { listView } from '../output/view.js';
 import type { Command } from './command.js';
 

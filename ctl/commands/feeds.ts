@@ -1,7 +1,8 @@
 /** `feeds list`, `feeds show` and `feeds reset`. */
 import { feeds, feedStateText, resetFeed } from '../inspect/feeds.js';
 import { pairs } from '../output/grid.js';
-import { oneLine, pluralize } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { pluralize } from '../output/text.js';
 import { doneView } from '../output/view.js';
 import type { Command } from './command.js';
 import { listCommand, namedCommand } from './recipes.js';

@@ -12,7 +12,8 @@ import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/fai
 import { wholeNumber } from '../core/options.js';
 import { CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { pairs } from '../output/grid.js';
-import { jsonBytes, oneLine, formatBytes, pluralize } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { jsonBytes, formatBytes, pluralize } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
 import { DiagnosisDefinition, type OwnedLeasesResponse } from '@quorate/proto/quorate/v1/diagnosis.js';

@@ -5,7 +5,7 @@ import type { ClusterAccess } from '../inspect/cluster.js';
 import { addressesOf, addressesToDial, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
 import { Failure, toFailure, usageError } from '../core/failure.js';
 import { suggest } from '../output/suggestion.js';
-import { oneLine } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 

@@ -20,7 +20,8 @@ import {
 import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
-import { jsonBytes, oneLine, pluralize } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { jsonBytes, pluralize } from '../output/text.js';
 import { doneView, listView, rawLines } from '../output/view.js';
 import type { Command } from './command.js';
 import { listCommand, namedCommand, truncationNote } from './recipes.js';

@@ -1,7 +1,8 @@
 /** The parts that the `services`, `partitions`, `work-sets`, `queues` and `feeds` commands share. */
 import { listRecipe, type Recipe, type Scope, withRecipe } from '../inspect/recipes.js';
 import type { Column } from '../output/grid.js';
-import { oneLine, pluralize } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { pluralize } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 

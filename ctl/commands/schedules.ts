@@ -11,7 +11,8 @@ import {
 import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Column } from '../output/grid.js';
-import { oneLine, pluralize } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { pluralize } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 

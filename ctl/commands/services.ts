@@ -1,6 +1,6 @@
 /** `services list`, `services show` and `services drain`. */
 import { drainInstance, type ServiceInfo, services } from '../inspect/services.js';
-import { oneLine } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 import { listCommand, namedCommand, truncationNote } from './recipes.js';

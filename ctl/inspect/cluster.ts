@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import { toFailure } from '../core/failure.js';
 import type { Host } from '../core/host.js';
-import { oneLine } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
 import { CALLS_MAX } from '../core/pipeline.js';
 import type { Settings } from '../settings/settings.js';
 import { type Target, resolveTarget } from './target.js';

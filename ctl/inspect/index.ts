@@ -1,4 +1,5 @@
 /** The part of quoratectl that the web console uses: views of a cluster, with their errors and text formats. */
+export { escapeMultiline, oneLine } from '#common/control-characters.js';
 export { clientNameIn, shortClientName } from '#common/client-name.js';
 export { formatId } from '#common/format.js';
 export { formatDuration } from '../core/duration.js';
@@ -7,11 +8,9 @@ export { Failure, toFailure, ignore, usageError } from '../core/failure.js';
 export { wholeNumber } from '../core/options.js';
 export {
   encodeName,
-  escapeMultiline,
   formatBytes,
   formatSize,
   jsonText,
-  oneLine,
   pluralize,
   tryDecodeUtf8,
 } from '../output/text.js';

@@ -4,7 +4,7 @@ import { clientNameIn } from '#common/client-name.js';
 import { SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
 import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
-import { oneLine } from '../output/text.js';
+import { oneLine } from '#common/control-characters.js';
 import type { ClusterAccess } from './cluster.js';
 import { readGrants, splitFullName } from './grants.js';
 import { hasNames, scanNamespaces } from './namespaces.js';

@@ -1,7 +1,8 @@
 /** Prints results in the selected format. A terminal and a pipe get the same bytes, except for colors. */
 import { styleText } from 'node:util';
 import type { Host } from '../core/host.js';
-import { jsonText, oneLine } from './text.js';
+import { oneLine } from '#common/control-characters.js';
+import { jsonText } from './text.js';
 import type { View } from './view.js';
 
 export const formats = ['table', 'json', 'jsonl', 'raw'] as const;

@@ -1,34 +1,10 @@
 /** Escapes and formats user data, so that it cannot control the terminal or imitate another column or line. */
 import { isUtf8 } from 'node:buffer';
-import { CONTROL_CHARACTERS } from '#common/format.js';
-
-const shortNames: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
-
-function escaped(character: string): string {
-  const code = character.codePointAt(0) ?? 0;
-  const short = shortNames[character];
-  if (short !== undefined) return short;
-  return code < 0x100 ? `\\x${code.toString(16).padStart(2, '0')}` : `\\u${code.toString(16).padStart(4, '0')}`;
-}
-
-/** Escapes all control characters, including line breaks. */
-export function oneLine(text: string): string {
-  return text.replace(CONTROL_CHARACTERS, escaped);
-}
-
-/** Escapes control characters, but keeps line breaks and tabs. */
-export function escapeMultiline(text: string): string {
-  return text.replace(CONTROL_CHARACTERS, (found, at: number) => {
-    const isKept = found === '\n' || found === '\t' || (found === '\r' && text[at + 1] === '\n');
-    return isKept ? found : escaped(found);
-  });
-}
+import { escaped, escapeJson } from '#common/control-characters.js';
 
 /** Returns JSON that also escapes C1 controls and bidirectional characters, which `JSON.stringify` leaves raw. */
 export function jsonText(value: unknown, indent?: number): string {
-  return JSON.stringify(value, undefined, indent).replace(CONTROL_CHARACTERS, (found) =>
-    found === '\n' ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+  return escapeJson(JSON.stringify(value, undefined, indent));
 }
 
 /** Decodes UTF-8. Returns undefined for invalid input. */

@@ -31,7 +31,7 @@ export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]):
   const found = existsSync(join(dataDir, IDENTITY_FILE)) ? undefined : findEtcdData(dataDir);
   if (found === undefined) return undefined;
   const restore = (...args: readonly string[]): string =>
-    `  quorate restore ${[...args, '--wait-for-majority', ...startFlags].map(shellWord).join(' ')}`;
+    `  quorate restore ${[...args, ...startFlags].map(shellWord).join(' ')}`;
   const fromDatabase = [
     'Or, if etcd was shut down cleanly and this member was up to date, restore its database:',
     restore(found.path, '--skip-hash-check'),

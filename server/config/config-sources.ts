@@ -130,8 +130,10 @@ function collectFlags(args: readonly string[], into: Collection): { action: Give
   let configFile = '';
   for (const { name, text, value } of readFlags(args)) {
     if (name === undefined) into.problems.push(`"${text}" is not a flag: this command takes flags only`);
-    else if (name === 'help' || name === 'version') action = name;
-    else if (!serverFlags.has(name)) into.take(name, '', text);
+    else if (name === 'help' || name === 'version') {
+      if (value === undefined || value === 'true') action = name;
+      else into.problems.push(`${text} takes no value`);
+    } else if (!serverFlags.has(name)) into.take(name, '', text);
     else if (value === undefined) into.problems.push(`${text} needs a value`);
     else if (name === 'config-file') configFile = unquote(value);
     else if (name === 'initial-root-password-file' && unquote(value) === '')

@@ -31,17 +31,21 @@ export function readFlags(args: readonly string[], extra: Readonly<Record<string
   };
   for (const [name, kind] of kinds) options[name] = { type: kind === 'switch' ? 'boolean' : 'string' };
   // etcd accepts `-name` for `--name`, and old systemd units use it.
-  const dashed = args.map((arg) => (kinds.has(/^-([a-z][a-z-]+)(=|$)/.exec(arg)?.[1] ?? '') ? `-${arg}` : arg));
-  return parseArgs({ args: dashed, options, strict: false, tokens: true }).tokens.flatMap((token): Argument[] => {
+  const isKnown = (name = ''): boolean => kinds.has(name) || name === 'help' || name === 'version';
+  const dashed = args.map((arg) => (isKnown(/^-([a-z][a-z-]+)(=|$)/.exec(arg)?.[1]) ? `-${arg}` : arg));
+  // parseArgs would split any other such word into letters, and read the `h` of `-Dhttp.port=80` as a request for help.
+  const words = dashed.map((arg) => (/^-[^-]./.test(arg) ? `-${arg}` : arg));
+  return parseArgs({ args: words, options, strict: false, tokens: true }).tokens.flatMap((token): Argument[] => {
     const { index } = token;
     if (token.kind === 'option-terminator') return [];
     if (token.kind === 'positional')
       return [{ name: undefined, text: args[index] ?? '', value: undefined, indexes: [index] }];
-    const { name, rawName: text } = token;
+    const { name, rawName } = token;
+    const text = words[index] === dashed[index] ? rawName : rawName.slice(1);
     const kind = kinds.get(name);
     if (token.inlineValue !== false)
       return [{ name, text, value: token.value ?? (kind === 'switch' ? 'true' : undefined), indexes: [index] }];
-    const isMissing = kind !== 'secret' && token.value.startsWith('--');
+    const isMissing = kind !== 'secret' && dashed[index + 1]?.startsWith('--') === true;
     return [{ name, text, value: isMissing ? undefined : args[index + 1], indexes: [index, index + 1] }];
   });
 }

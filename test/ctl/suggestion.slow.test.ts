@@ -8,7 +8,7 @@ import { workFindings } from '../../ctl/inspect/doctor/work.js';
 import type { StuckWork } from '../../ctl/inspect/stuck.js';
 import { Output } from '../../ctl/output/output.js';
 import { suggest } from '../../ctl/output/suggestion.js';
-import { oneLine } from '../../ctl/output/text.js';
+import { oneLine } from '../../common/control-characters.js';
 import { commands } from '../../ctl/spec/commands.js';
 import { runCtl } from './fake-host.js';
 

@@ -1,7 +1,8 @@
 /** Finds limited resources that near their limit or fill the memory, and names their largest owners. */
 import type { MemberReport } from '@quorate/client';
 import { suggest } from '../../output/suggestion.js';
-import { formatSize, oneLine } from '../../output/text.js';
+import { oneLine } from '#common/control-characters.js';
+import { formatSize } from '../../output/text.js';
 import type { MemberView } from './cluster-view.js';
 import { type Finding, shortName } from './finding.js';
 

@@ -500,6 +500,13 @@ describe('the precedence of server options', () => {
 });
 
 describe('--help and --version', () => {
+  it('are not read into another word', () => {
+    expect(problemsOf(['-Dhttp.port=80'])).toEqual(['-Dhttp.port is unknown: see --help']);
+    expect(problemsOf(['--help=false'])).toEqual(['--help takes no value']);
+    expect(configOf(['--name', '-host']).name).toBe('-host');
+    expect(loadConfig(['-help'], {})).toEqual({ action: 'help' });
+  });
+
   it('take precedence over other flags, even invalid ones', () => {
     expect(loadConfig(['--help', '--nonsense'], {})).toEqual({ action: 'help' });
     expect(loadConfig(['--version'], {})).toEqual({ action: 'version' });
