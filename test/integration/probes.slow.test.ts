@@ -1,20 +1,18 @@
 /** Tests the Kubernetes probes of real members: live from the start, and ready only while they can serve. */
 import { mkdtempSync, rmSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { createDeferred } from '../../common/deferred.js';
-import { replaceFile } from '../../common/platform/replace-file.js';
 import { createConfig } from '../../server/config/config.js';
 import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
 import { systemClock } from '../../server/lib/clock.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
-
-vi.mock('../../common/platform/replace-file.js', { spy: true });
 
 const names = ['a', 'b', 'c'] as const;
 let folder: string;
@@ -107,10 +105,14 @@ it('/readyz fails as soon as the shutdown begins', async () => {
 
 it('/livez fails after a disk write has hung for a minute', async () => {
   const write = createDeferred<void>();
-  vi.mocked(replaceFile).mockClear().mockReturnValueOnce(write.promise);
+  // A mock of a module would miss the modules that earlier test files have loaded.
+  const handle = await open(folder);
+  await handle.close();
+  const writeFile = vi.spyOn(Object.getPrototypeOf(handle), 'writeFile').mockReturnValueOnce(write.promise);
   const server = start(0, 1);
   running = [];
-  await expect.poll(() => vi.mocked(replaceFile).mock.calls).toHaveLength(1);
+  await expect.poll(() => writeFile.mock.calls).toHaveLength(1);
+  writeFile.mockRestore();
   await expect.poll(() => statusOf(0, '/livez')).toBe(200);
   const now = systemClock.now.bind(systemClock);
   let ahead = 0;
