@@ -66,7 +66,7 @@ export class Certificates {
     this.#loadedFingerprint = this.#fingerprintSync();
     this.#polledFingerprint = this.#loadedFingerprint;
     this.#revocations = new Revocations(deps.settings, deps.logger);
-    this.#revocations.load(fileFingerprintSync(deps.settings.crlFile));
+    this.#revocations.load();
     this.#credentials = this.#read();
     const settings = dialSettings({ ...deps.settings, crlFile: '' });
     this.#dialing = settings && new Certificates({ ...deps, settings, generated: undefined });
@@ -196,7 +196,7 @@ export class Certificates {
     if (fingerprint !== this.#polledFingerprint) return;
     try {
       // The new revocation list applies even if the new certificate is rejected.
-      this.#revocations.load(fileFingerprintSync(this.settings.crlFile));
+      this.#revocations.load();
       this.#credentials = this.#nextCredentials();
     } catch (error) {
       const reason = messageOf(error);

@@ -3,7 +3,7 @@ import { constants, type X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
-import { revokedSerials } from './revocation-list.js';
+import { type RevokedSerials, revokedSerials } from './revocation-list.js';
 import type { TlsSettings } from './tls-settings.js';
 
 export interface Credentials {
@@ -77,9 +77,9 @@ export function readCredentials(settings: TlsSettings): Credentials {
   return { options, context, certificate, chain, generations, authorities, firstToExpire, caWarning };
 }
 
-/** Reads the revocation list of one port, which is empty without a file. Throws CertificateError if it is unusable. */
-export function readRevokedSerials(settings: TlsSettings): ReadonlySet<string> {
-  return parseFile(settings, 'crlFile', revokedSerials) ?? new Set();
+/** Reads the revocation list of one port, if it has one. Throws CertificateError if the list is unusable. */
+export function readRevokedSerials(settings: TlsSettings, parse = revokedSerials): RevokedSerials | undefined {
+  return parseFile(settings, 'crlFile', parse);
 }
 
 /** Returns the certificate's expiry time in Unix milliseconds. */

@@ -3,18 +3,20 @@ import type { PeerCertificate, TLSSocket } from 'node:tls';
 import type { Logger } from '../lib/logger.js';
 import { CertificateRefusal } from './certificate-problems.js';
 import { readRevokedSerials } from './credentials.js';
-import { plainSerial } from './revocation-list.js';
+import { type RevokedSerials, revokedSerials } from './revocation-list.js';
 import type { TlsSettings } from './tls-settings.js';
 
 const REVOKED = 'was revoked';
+
+type Parse = { readonly bytes: Buffer } & ({ readonly revoked: RevokedSerials } | { readonly error: unknown });
 
 export class Revocations {
   readonly #settings: TlsSettings;
   readonly #logger: Logger;
   /** The serial numbers of the remote chain of each open connection. The port's connection limit bounds its size. */
   readonly #connections = new Map<TLSSocket, readonly string[]>();
-  #revoked: ReadonlySet<string> = new Set();
-  #loadedFingerprint: string | undefined;
+  #revoked: RevokedSerials | undefined;
+  #lastParse: Parse | undefined;
 
   constructor(settings: TlsSettings, logger: Logger) {
     this.#settings = settings;
@@ -22,13 +24,13 @@ export class Revocations {
   }
 
   /**
-   * Reads the list if the file's `fingerprint` has changed, and closes the connections of revoked certificates. Throws
-   * CertificateError if the file is unusable, and keeps the previous list.
+   * Reads the list, and closes the connections of revoked certificates. Throws CertificateError if the file is unusable,
+   * and keeps the previous list.
    */
-  load(fingerprint: string): void {
-    if (fingerprint === this.#loadedFingerprint) return;
-    this.#revoked = readRevokedSerials(this.#settings);
-    this.#loadedFingerprint = fingerprint;
+  load(): void {
+    const revoked = readRevokedSerials(this.#settings, (bytes) => this.#parseOnce(bytes));
+    if (revoked === this.#revoked) return;
+    this.#revoked = revoked;
     const refused = [...this.#connections].filter(([, serials]) => this.#includesAny(serials));
     if (refused.length === 0) return;
     for (const [socket] of refused) socket.destroy(new CertificateRefusal(REVOKED));
@@ -53,8 +55,21 @@ export class Revocations {
     return this.#includesAny(serials) ? REVOKED : undefined;
   }
 
+  /** Compares content, because Kubernetes replaces all files of a Secret at once, and each poll retries an unusable file. */
+  #parseOnce(bytes: Buffer): RevokedSerials {
+    if (this.#lastParse === undefined || !this.#lastParse.bytes.equals(bytes)) {
+      try {
+        this.#lastParse = { bytes, revoked: revokedSerials(bytes) };
+      } catch (error) {
+        this.#lastParse = { bytes, error };
+      }
+    }
+    if ('error' in this.#lastParse) throw this.#lastParse.error;
+    return this.#lastParse.revoked;
+  }
+
   #includesAny(serials: readonly string[]): boolean {
-    return serials.some((serial) => this.#revoked.has(serial));
+    return serials.some((serial) => this.#revoked?.has(serial) === true);
   }
 }
 
@@ -65,5 +80,5 @@ function serialsOf(presented: PeerCertificate): readonly string[] {
   // A root certificate is its own issuer.
   for (let link: Link | undefined = presented; link !== undefined && !chain.has(link); link = link.issuerCertificate)
     chain.add(link);
-  return [...chain].flatMap(({ serialNumber }) => serialNumber ?? []).map(plainSerial);
+  return [...chain].flatMap(({ serialNumber }) => serialNumber ?? []);
 }

@@ -1,26 +1,91 @@
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { expect, it } from 'vitest';
-import { plainSerial, revokedSerials } from '../../../server/tls/revocation-list.js';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { expect, it, vi } from 'vitest';
+import { createConfig } from '../../../server/config/config.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { revokedSerials } from '../../../server/tls/revocation-list.js';
+import { Revocations } from '../../../server/tls/revocations.js';
 import { Authority } from '../../harness/certificates.js';
 
+vi.mock('../../../server/tls/revocation-list.js', { spy: true });
+
 const derOf = (pem: string): Buffer => Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64');
+
+/** Encodes a DER field. */
+function field(tag: number, ...content: readonly Buffer[]): Buffer {
+  const { length } = Buffer.concat(content);
+  const lengthBytes = length < 0x80 ? [length] : [0x83, length >> 16, length >> 8, length];
+  return Buffer.concat([Buffer.from([tag, ...lengthBytes]), ...content]);
+}
+
+const DATE = field(0x17, Buffer.from('270101000000Z'));
+const entryOf = (serial: string): Buffer => field(0x30, field(0x02, Buffer.from(serial, 'hex')), DATE);
+/** Returns an unsigned list. */
+const listOf = (entries: Buffer): Buffer => field(0x30, field(0x30, DATE, field(0x30, entries)));
 
 it('revokedSerials reads the serial numbers from PEM, DER and concatenated CRLs', () => {
   const [one, two] = [new Authority('one'), new Authority('two')];
   const read = ({ crlFile }: Authority): string => readFileSync(crlFile, 'utf8');
-  expect(revokedSerials(Buffer.from(read(one)))).toEqual(new Set());
-  const revoked = [one.issue('a'), one.issue('b'), two.issue('c')];
-  for (const [place, certificate] of revoked.entries()) (place < 2 ? one : two).revoke(certificate);
-  one.issue('d');
-  const serials = revoked.map(({ cert }) => plainSerial(new X509Certificate(cert).serialNumber));
-  expect(revokedSerials(Buffer.from(read(one) + read(two)))).toEqual(new Set(serials));
-  expect(revokedSerials(derOf(read(one)))).toEqual(new Set(serials.slice(0, 2)));
+  const issued = [one.issue('a'), one.issue('b'), two.issue('c'), one.issue('d')];
+  const revokedBy = (list: Buffer): boolean[] =>
+    issued.map(({ cert }) => revokedSerials(list).has(new X509Certificate(cert).serialNumber));
+  expect(revokedBy(Buffer.from(read(one)))).toEqual([false, false, false, false]);
+  for (const [place, certificate] of issued.slice(0, 3).entries()) (place < 2 ? one : two).revoke(certificate);
+  expect(revokedBy(Buffer.from(read(one) + read(two)))).toEqual([true, true, true, false]);
+  expect(revokedBy(derOf(read(one)))).toEqual([true, true, false, false]);
+});
+
+it('revokedSerials ignores leading zeros, case and repeated entries', () => {
+  const revoked = revokedSerials(listOf(Buffer.concat(['00', '0a', '0a', '00ff', '0100'].map(entryOf))));
+  expect(['0', '00', 'A', '0A', 'FF', '100', '1', '0B', 'FF00'].filter((one) => !revoked.has(one))).toEqual([
+    '1',
+    '0B',
+    'FF00',
+  ]);
+});
+
+it('revokedSerials keeps 300,000 serial numbers off the heap, and finds exactly those', () => {
+  const count = 300_000;
+  const entry = entryOf('01000000');
+  const entries = Buffer.alloc(count * entry.length, entry);
+  for (let index = 0; index < count; index++) entries.writeUIntBE(2 * index, index * entry.length + 5, 3);
+  const list = listOf(entries);
+  const before = process.memoryUsage().heapUsed;
+  const revoked = revokedSerials(list);
+  expect(process.memoryUsage().heapUsed - before).toBeLessThan(32 * 1024 * 1024);
+  for (let serial = 0; serial < 2 * count; serial += 599)
+    expect(revoked.has((0x1000000 + serial).toString(16))).toBe(serial % 2 === 0);
+});
+
+it('a reload parses the same content only once, whether it is valid or not', () => {
+  const { crlFile } = new Authority();
+  const revocations = new Revocations({ ...createConfig({}).clientTls, crlFile }, silentLogger);
+  const reload = (content: Buffer): void => {
+    writeFileSync(crlFile, content);
+    revocations.load();
+  };
+  const list = listOf(entryOf('01'));
+  vi.mocked(revokedSerials).mockClear();
+  reload(list);
+  reload(list);
+  expect(revokedSerials).toHaveBeenCalledTimes(1);
+  expect(() => reload(list.subarray(0, -1))).toThrow(`${crlFile}: is not a revocation list`);
+  expect(() => reload(list.subarray(0, -1))).toThrow(`${crlFile}: is not a revocation list`);
+  expect(revokedSerials).toHaveBeenCalledTimes(2);
+  expect(() => reload(list)).not.toThrow();
 });
 
 it('revokedSerials rejects a truncated CRL and other file types', () => {
   const authority = new Authority();
   const list = derOf(readFileSync(authority.crlFile, 'utf8'));
-  for (const bytes of [Buffer.from('a text'), derOf(authority.cert), list.subarray(0, 60)])
+  for (const bytes of [
+    Buffer.from('a text'),
+    derOf(authority.cert),
+    list.subarray(0, 60),
+    Buffer.alloc(0),
+    Buffer.concat([list, list]),
+    listOf(field(0x30)),
+    listOf(field(0x30, DATE)),
+  ])
     expect(() => revokedSerials(bytes)).toThrow('is not a revocation list');
 });
