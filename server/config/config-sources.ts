@@ -146,13 +146,14 @@ function collectFlags(args: readonly string[], into: Collection): { action: Give
 /** Reads the QUORATE_* variables. An empty variable counts as unset, so that a deployment can blank it out. */
 function readEnvironment(environment: Environment): Settings {
   const own = new Collection();
+  const variables = Object.fromEntries(Object.entries(environment).map(([name, text = '']) => [name, unquote(text)]));
   for (const name of optionNames) {
     const source = environmentName(name);
-    const value = unquote(environment[source] ?? '');
+    const value = variables[source] ?? '';
     if (value !== '') own.take(name, value, source);
   }
   const known = [...optionNames, 'config-file'].map((name) => environmentName(name));
-  const unknown = checkOwnVariables(environment, known);
+  const unknown = checkOwnVariables(variables, known);
   own.problems.push(...unknown.problems);
   own.warnings.push(...unknown.warnings);
   return own;

@@ -38,7 +38,7 @@ export function checkOwnVariables(
   const problems: string[] = [];
   const warnings: string[] = [];
   for (const [name, value = ''] of Object.entries(environment)) {
-    if (!/^QUORATE_/i.test(name) || value.trim() === '' || harmless.includes(name) || isServiceVariable(name)) continue;
+    if (!/^QUORATE_/i.test(name) || value === '' || harmless.includes(name) || isServiceVariable(name)) continue;
     const isSecuritySetting = SECURITY_WORD.test(name) && !CLIENT_TLS_VARIABLES.includes(name);
     if (isSecuritySetting || misspells(name, essential, environment)) problems.push(refusedVariable(name, known));
     else warnings.push(ignoredVariable(name, known));

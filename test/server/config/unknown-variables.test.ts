@@ -21,7 +21,8 @@ it.each([
     `^invalid configuration:\\n  ${name} is not a known [^:]*: correct its name, or unset it$`,
   );
   expect(() => loadConfig([], { [name]: 's3cret' })).toThrow(message);
-  expect(loadConfig([], { [name]: '' })).toMatchObject({ warnings: [] });
+  // Docker's --env-file keeps the quotes of `NAME=""`.
+  for (const empty of ['', ' ', '""']) expect(loadConfig([], { [name]: empty })).toMatchObject({ warnings: [] });
 });
 
 it.each(['QUORATE', 'QUORATE_AUTH', 'QUORATE_TLS', 'QUORATE_CERT_MANAGER', 'ETCD_TLS'])(
