@@ -15,7 +15,7 @@ import { createMemberServices } from '../member/member-services.js';
 import { consoleOpener, type ConsoleSources, performTask } from './console-access.js';
 import type { NodeParts, ProcessParts } from './parts.js';
 import { outcomesFromWire } from '../rpc/admin/work-outcomes.js';
-import { gateService, type StartGate } from '../rpc/call/start-gate.js';
+import type { StartGate } from '../rpc/call/start-gate.js';
 import { type ClientServer, startClientServer } from '../rpc/client-server.js';
 import { WatchCalls } from '../rpc/watch/watch-service.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
@@ -94,10 +94,6 @@ export function openClientPort(
         messageBytesMax: config.maxRequestBytes + receiveOverheadBytes,
         webConsole: mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, internal) },
         ...services,
-        // The REST routes of locks call these services directly.
-        auth: gateService(services.auth, gate),
-        grants: gateService(services.grants, gate),
-        leases: gateService(services.leases, gate),
         heap,
         clock,
         logger,

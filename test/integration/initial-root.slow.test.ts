@@ -131,7 +131,11 @@ it.each(['builtin', 'grpc-js'])(
       'GET /locks/held',
       'POST /locks/other',
       'POST /locks/other?owner=b&ttl=60',
+      'PUT /locks/held/renew?owner=a',
+      'PUT /locks/held/renew?owner=stranger',
+      'PUT /locks/held/renew?lease=1',
       'DELETE /locks/held?owner=a',
+      'DELETE /locks/held?lease=1',
       'POST /console/api/view/overview',
     ]) {
       const [method = '', path = ''] = request.split(' ');

@@ -57,21 +57,6 @@ function delayedUntilOpen(serve: ServeUnary, gate: StartGate, clock: Clock): Ser
   };
 }
 
-/** Returns `service` with methods that throw NO_LEADER while `gate` is closed, for callers that bypass the registry. */
-export function gateService<Service extends object>(service: Service, gate: StartGate | undefined): Service {
-  if (gate === undefined) return service;
-  return new Proxy(service, {
-    get(target, name) {
-      const property: unknown = Reflect.get(target, name);
-      if (typeof property !== 'function') return property;
-      return (...args: readonly unknown[]): unknown => {
-        if (!gate.isOpen) throw new QuorateError('NO_LEADER', gate.reason);
-        return Reflect.apply(property, target, args);
-      };
-    },
-  });
-}
-
 /** Returns a readiness that follows `member`, but is false while `gate` is closed. */
 export function gateReadiness(member: Readiness, gate: StartGate): Readiness {
   return {

@@ -135,8 +135,8 @@ describe('an existing cluster with --initial-root-password-file', () => {
     await cluster.run(Promise.all(roots.map(({ decided }) => decided)));
     await cluster.clock.advance(31_000);
     await cluster.run(leader.kv.put(put('k', 'v')));
-    for (const root of roots)
-      expect(root).toMatchObject({ isOpen: false, reason: expect.stringContaining('auth enable') });
+    for (const { isOpen, reason } of roots)
+      expect({ isOpen, reason }).toEqual({ isOpen: false, reason: expect.stringContaining('auth enable') });
     expect(rootOn(leader)).toBeUndefined();
     await enable(leader);
     await cluster.run(Promise.all(roots.map(({ opened }) => opened)));
