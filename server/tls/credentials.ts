@@ -3,7 +3,7 @@ import { constants, type X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
-import { type RevokedSerials, revokedSerials } from './revocation-list.js';
+import { revokedSerials } from './revocation-list.js';
 import type { TlsSettings } from './tls-settings.js';
 
 export interface Credentials {
@@ -78,7 +78,7 @@ export function readCredentials(settings: TlsSettings): Credentials {
 }
 
 /** Reads the revocation list of one port, if it has one. Throws CertificateError if the list is unusable. */
-export function readRevokedSerials(settings: TlsSettings, parse = revokedSerials): RevokedSerials | undefined {
+export function readRevokedSerials(settings: TlsSettings, parse = revokedSerials): ReadonlySet<string> | undefined {
   return parseFile(settings, 'crlFile', parse);
 }
 

@@ -3,19 +3,19 @@ import type { PeerCertificate, TLSSocket } from 'node:tls';
 import type { Logger } from '../lib/logger.js';
 import { CertificateRefusal } from './certificate-problems.js';
 import { readRevokedSerials } from './credentials.js';
-import { type RevokedSerials, revokedSerials } from './revocation-list.js';
+import { plainSerial, revokedSerials } from './revocation-list.js';
 import type { TlsSettings } from './tls-settings.js';
 
 const REVOKED = 'was revoked';
 
-type Parse = { readonly bytes: Buffer } & ({ readonly revoked: RevokedSerials } | { readonly error: unknown });
+type Parse = { readonly bytes: Buffer } & ({ readonly revoked: ReadonlySet<string> } | { readonly error: unknown });
 
 export class Revocations {
   readonly #settings: TlsSettings;
   readonly #logger: Logger;
   /** The serial numbers of the remote chain of each open connection. The port's connection limit bounds its size. */
   readonly #connections = new Map<TLSSocket, readonly string[]>();
-  #revoked: RevokedSerials | undefined;
+  #revoked: ReadonlySet<string> | undefined;
   #lastParse: Parse | undefined;
 
   constructor(settings: TlsSettings, logger: Logger) {
@@ -56,7 +56,7 @@ export class Revocations {
   }
 
   /** Compares content, because Kubernetes replaces all files of a Secret at once, and each poll retries an unusable file. */
-  #parseOnce(bytes: Buffer): RevokedSerials {
+  #parseOnce(bytes: Buffer): ReadonlySet<string> {
     if (this.#lastParse === undefined || !this.#lastParse.bytes.equals(bytes)) {
       try {
         this.#lastParse = { bytes, revoked: revokedSerials(bytes) };
@@ -80,5 +80,5 @@ function serialsOf(presented: PeerCertificate): readonly string[] {
   // A root certificate is its own issuer.
   for (let link: Link | undefined = presented; link !== undefined && !chain.has(link); link = link.issuerCertificate)
     chain.add(link);
-  return [...chain].flatMap(({ serialNumber }) => serialNumber ?? []);
+  return [...chain].flatMap(({ serialNumber }) => serialNumber ?? []).map(plainSerial);
 }

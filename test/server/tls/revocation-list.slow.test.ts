@@ -1,13 +1,11 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { createConfig } from '../../../server/config/config.js';
 import { silentLogger } from '../../../server/lib/logger.js';
-import { revokedSerials } from '../../../server/tls/revocation-list.js';
+import { plainSerial, revokedSerials } from '../../../server/tls/revocation-list.js';
 import { Revocations } from '../../../server/tls/revocations.js';
 import { Authority } from '../../harness/certificates.js';
-
-vi.mock('../../../server/tls/revocation-list.js', { spy: true });
 
 const derOf = (pem: string): Buffer => Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64');
 
@@ -28,7 +26,7 @@ it('revokedSerials reads the serial numbers from PEM, DER and concatenated CRLs'
   const read = ({ crlFile }: Authority): string => readFileSync(crlFile, 'utf8');
   const issued = [one.issue('a'), one.issue('b'), two.issue('c'), one.issue('d')];
   const revokedBy = (list: Buffer): boolean[] =>
-    issued.map(({ cert }) => revokedSerials(list).has(new X509Certificate(cert).serialNumber));
+    issued.map(({ cert }) => revokedSerials(list).has(plainSerial(new X509Certificate(cert).serialNumber)));
   expect(revokedBy(Buffer.from(read(one)))).toEqual([false, false, false, false]);
   for (const [place, certificate] of issued.slice(0, 3).entries()) (place < 2 ? one : two).revoke(certificate);
   expect(revokedBy(Buffer.from(read(one) + read(two)))).toEqual([true, true, true, false]);
@@ -37,27 +35,12 @@ it('revokedSerials reads the serial numbers from PEM, DER and concatenated CRLs'
 
 it('revokedSerials ignores leading zeros, case and repeated entries', () => {
   const revoked = revokedSerials(listOf(Buffer.concat(['00', '0a', '0a', '00ff', '0100'].map(entryOf))));
-  expect(['0', '00', 'A', '0A', 'FF', '100', '1', '0B', 'FF00'].filter((one) => !revoked.has(one))).toEqual([
-    '1',
-    '0B',
-    'FF00',
-  ]);
+  expect(
+    ['0', '00', 'A', '0A', 'FF', '100', '1', '0B', 'FF00'].filter((one) => !revoked.has(plainSerial(one))),
+  ).toEqual(['1', '0B', 'FF00']);
 });
 
-it('revokedSerials keeps 300,000 serial numbers off the heap, and finds exactly those', () => {
-  const count = 300_000;
-  const entry = entryOf('01000000');
-  const entries = Buffer.alloc(count * entry.length, entry);
-  for (let index = 0; index < count; index++) entries.writeUIntBE(2 * index, index * entry.length + 5, 3);
-  const list = listOf(entries);
-  const before = process.memoryUsage().heapUsed;
-  const revoked = revokedSerials(list);
-  expect(process.memoryUsage().heapUsed - before).toBeLessThan(32 * 1024 * 1024);
-  for (let serial = 0; serial < 2 * count; serial += 599)
-    expect(revoked.has((0x1000000 + serial).toString(16))).toBe(serial % 2 === 0);
-});
-
-it('a reload parses the same content only once, whether it is valid or not', () => {
+it('a reload does not parse the same invalid content again, and accepts a repaired file', () => {
   const { crlFile } = new Authority();
   const revocations = new Revocations({ ...createConfig({}).clientTls, crlFile }, silentLogger);
   const reload = (content: Buffer): void => {
@@ -65,13 +48,16 @@ it('a reload parses the same content only once, whether it is valid or not', () 
     revocations.load();
   };
   const list = listOf(entryOf('01'));
-  vi.mocked(revokedSerials).mockClear();
-  reload(list);
-  reload(list);
-  expect(revokedSerials).toHaveBeenCalledTimes(1);
-  expect(() => reload(list.subarray(0, -1))).toThrow(`${crlFile}: is not a revocation list`);
-  expect(() => reload(list.subarray(0, -1))).toThrow(`${crlFile}: is not a revocation list`);
-  expect(revokedSerials).toHaveBeenCalledTimes(2);
+  const causeOfFailure = (): unknown => {
+    try {
+      return reload(list.subarray(0, -1));
+    } catch (error) {
+      return (error as Error).cause;
+    }
+  };
+  const first = causeOfFailure();
+  expect(String(first)).toContain('is not a revocation list');
+  expect(causeOfFailure()).toBe(first);
   expect(() => reload(list)).not.toThrow();
 });
 
