@@ -247,7 +247,8 @@ describe.concurrent('split-brain protection', { timeout: 120_000 }, () => {
     const site = await machines(context);
     const [a, b] = await Promise.all([site.start('a', ALONE), site.start('b', ALONE)]);
     await changeMembership(b, memberAdd, { peerURLs: [site.urls.a], isLearner: true });
-    await context.expect.poll(() => site.logs.a.split('peer refused').length, { timeout: 30_000 }).toBeGreaterThan(6);
+    // The log is throttled, so a second line follows many refused connections.
+    await context.expect.poll(() => site.logs.a.split('peer refused').length, { timeout: 30_000 }).toBeGreaterThan(2);
     await write(a, 'still serving');
   });
 });
