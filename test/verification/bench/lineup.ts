@@ -95,7 +95,7 @@ export async function startCluster(name: string, isSubject: boolean, options: Cl
 }
 
 /** Starts one Redis server that syncs its log before every response. */
-async function startRedis(): Promise<Contender> {
+export async function startRedis(): Promise<Contender> {
   const [folder, port] = [await mkdtemp(join(tmpdir(), 'quorate-bench-redis-')), await freePort()];
   const settings = { bind: '127.0.0.1', port, dir: folder, save: '', appendonly: 'yes', appendfsync: 'always' };
   const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);

@@ -20,6 +20,8 @@
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
+ * npm run bench -- queue [--part drain,add,latency] [--jobs 20000] [--groups 0,300,10000] [--rounds 3]
+ *                        [--seconds 0.5, for add] [--only quorate-1,quorate-3,groupmq,graphile-worker,pg-boss,bullmq]
  * npm run bench -- work-set [--keys 1000,10000] [--workers 10] [--rounds 5] [--only rocksdb, also classic-level]
  * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
  * npm run bench -- advisory [--seconds 0.5] [--rounds 5] [--warm-up 10]
@@ -86,6 +88,7 @@ import { runPopularLock } from './popular-lock.js';
 import { runOverload } from './overload.js';
 import { runPartitions } from './partitions.js';
 import { runQueue, runQueueDepths } from './queue.js';
+import { QUEUE_PARTS, QUEUE_SYSTEMS, runQueues } from './queues/run.js';
 import { leaseTableOf, watchTablesOf } from './report.js';
 import { runRecipes } from './recipes.js';
 import { runRestarts } from './restart.js';
@@ -116,6 +119,8 @@ const { positionals, values } = parseArgs({
     heap: { type: 'string' },
     part: { type: 'string' },
     depth: { type: 'string' },
+    jobs: { type: 'string' },
+    groups: { type: 'string' },
     workers: { type: 'string' },
     member: { type: 'string' },
     fault: { type: 'string' },
@@ -234,6 +239,15 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     };
     for (const part of chosen('part', values.part, Object.keys(parts) as (keyof typeof parts)[])) await parts[part]();
   },
+  queue: () =>
+    runQueues({
+      ...schedule(0.5, 3),
+      systems: chosen('only', values.only, QUEUE_SYSTEMS),
+      parts: chosen('part', values.part, QUEUE_PARTS),
+      jobs: positive('jobs', values.jobs ?? '20000'),
+      groupCounts: chosen('groups', values.groups, ['0', '300', '10000']).map(Number),
+      nodeArgs,
+    }),
   async 'work-set'() {
     const settings = { workers: positive('workers', values.workers ?? '10'), rounds: rounds(5), nodeArgs };
     const systems = chosen('only', values.only ?? 'rocksdb', ENGINES);

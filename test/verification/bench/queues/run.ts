@@ -1,0 +1,193 @@
+/** The `queue` benchmark: Quorate's queue beside job queues on Redis and PostgreSQL. All servers sync each write. */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { startDatabase } from '../../../client/integrations/fence/databases.js';
+import { newestNode } from '../../../harness/etcd.js';
+import { spreadOf } from '../../../integration/e2e/figures.js';
+import type { Schedule } from '../compare.js';
+import { startCluster, startRedis } from '../lineup.js';
+import { CALLERS, spreadText, verdictLine } from '../recipes.js';
+import { aligned } from '../report.js';
+import { Clients, CONSUMERS, type Measured, type Server } from './clients.js';
+import { CONCURRENCY, type Peer, PEERS } from './driver.js';
+import { installPeers, PEER_PACKAGES } from './peer-packages.js';
+
+/** Quorate on one member and on three. */
+const CLUSTERS = ['quorate-1', 'quorate-3'] as const;
+type System = (typeof CLUSTERS)[number] | Peer;
+export const QUEUE_SYSTEMS: readonly System[] = [...CLUSTERS, ...PEERS];
+export const QUEUE_PARTS = ['drain', 'add', 'latency'] as const;
+
+const PEER_GROUPS = 300;
+const PEER_RATIOS_MIN = { 'quorate-1': 1.5, 'quorate-3': 0.7 } as const;
+const GROUPED_RATIO_MIN = 0.8;
+const LONE_JOBS = 200;
+/** pg-boss and Graphile Worker need this release. */
+const NODE_MAJOR_MIN = 22;
+const POSTGRES_ARGS = ['fsync=on', 'synchronous_commit=on', 'max_connections=200', 'jit=off'].flatMap((setting) => [
+  '-c',
+  setting,
+]);
+
+export interface Settings extends Schedule {
+  readonly systems: readonly System[];
+  readonly parts: readonly (typeof QUEUE_PARTS)[number][];
+  /** The size of each backlog. */
+  readonly jobs: number;
+  /** The numbers of groups in Quorate's rows. 0 is a queue without groups. */
+  readonly groupCounts: readonly number[];
+  /** Node.js flags for Quorate's members and clients. */
+  readonly nodeArgs: readonly string[];
+}
+
+interface Row {
+  readonly system: System;
+  readonly groups: number;
+  readonly clients: Clients;
+}
+
+interface Result extends Row {
+  readonly rounds: Measured[];
+}
+
+/** Steps that end the started processes, in the order of their start. */
+type Cleanups = (() => Promise<void> | void)[];
+
+export async function runQueues(settings: Settings): Promise<void> {
+  if (Number.parseInt(process.versions.node, 10) < NODE_MAJOR_MIN) return rerunOnNewestNode();
+  console.log(`Node.js ${process.versions.node}`);
+  if (settings.systems.some(isPeer)) {
+    await installPeers();
+    console.log(PEER_PACKAGES.join(', '));
+  }
+  const cleanups: Cleanups = [];
+  try {
+    const rows = [];
+    for (const system of settings.systems) rows.push(...(await startRows(system, settings, cleanups)));
+    if (settings.parts.includes('drain')) console.log(`\n${await drainReport(rows, settings)}`);
+    if (settings.parts.includes('latency')) console.log(`\n${await latencyReport(rows)}`);
+    // This part is last, because its jobs stay in the queues.
+    if (settings.parts.includes('add')) console.log(`\n${await addReport(rows, settings)}`);
+  } finally {
+    for (const cleanup of cleanups.toReversed()) await cleanup();
+  }
+}
+
+/** Runs the same command again, so that all members and clients use one release. */
+function rerunOnNewestNode(): void {
+  if (!existsSync(newestNode)) throw new Error(`use Node.js ${NODE_MAJOR_MIN}, or run scripts/conda-tool.sh node`);
+  const { status } = spawnSync(newestNode, [...process.execArgv, ...process.argv.slice(1)], { stdio: 'inherit' });
+  process.exitCode = status ?? 1;
+}
+
+function isPeer(system: System): system is Peer {
+  return PEERS.some((peer) => peer === system);
+}
+
+async function startRows(system: System, { groupCounts, nodeArgs }: Settings, cleanups: Cleanups): Promise<Row[]> {
+  const server = await startServer(system, nodeArgs, cleanups);
+  const clients = isPeer(system) ? new Clients(system, server, []) : new Clients('quorate', server, nodeArgs);
+  cleanups.push(() => clients.end());
+  const [producer, ...consumers] = await clients.connect();
+  if (isPeer(system)) return [{ system, clients, groups: system === 'bullmq' ? 0 : PEER_GROUPS }];
+  console.log(`${system} PIDs: leader ${server.pids?.[0]}, producer ${producer}, consumers ${consumers.join(' ')}`);
+  return groupCounts.map((groups) => ({ system, clients, groups }));
+}
+
+async function startServer(system: System, nodeArgs: readonly string[], cleanups: Cleanups): Promise<Server> {
+  if (system === 'graphile-worker' || system === 'pg-boss') {
+    const postgres = await startDatabase('postgres', undefined, POSTGRES_ARGS);
+    cleanups.push(() => postgres.stop());
+    return { endpoint: `127.0.0.1:${postgres.port}` };
+  }
+  const size = system === 'quorate-1' ? 1 : 3;
+  const contender = await (isPeer(system)
+    ? startRedis()
+    : startCluster(system, true, { program: 'quorate', size, nodeArgs }));
+  cleanups.push(() => contender.end());
+  return { endpoint: contender.target.endpoint, pids: contender.pids };
+}
+
+/** Warms up each row with one measurement. The order of the rows is reversed in every round. */
+async function measureInTurns(
+  rows: readonly Row[],
+  rounds: number,
+  measure: (row: Row) => Promise<Measured>,
+): Promise<Result[]> {
+  const results = rows.map((row): Result => ({ ...row, rounds: [] }));
+  for (const row of rows) await measure(row);
+  for (let round = 0; round < rounds; round += 1) {
+    for (const result of round % 2 === 0 ? results : results.toReversed()) result.rounds.push(await measure(result));
+  }
+  return results;
+}
+
+async function drainReport(rows: readonly Row[], { jobs, rounds }: Settings): Promise<string> {
+  const results = await measureInTurns(rows, rounds, ({ clients, groups }) => clients.drain(jobs, groups));
+  const cells = results.map((result) => [
+    ...rateCells(result),
+    ...(['consumerMicros', 'serverMicros'] as const).map((field) => {
+      const values = result.rounds.flatMap((round) => round[field] ?? []);
+      return values.length === 0 ? '' : spreadOf(values).median.toFixed(0);
+    }),
+  ]);
+  const verdicts = CLUSTERS.flatMap((system) => {
+    const ungrouped = results.find((result) => result.system === system && result.groups === 0);
+    const grouped = results.filter((result) => result.system === system && result.groups > 0);
+    return [
+      ...peerLines(results, system, PEER_RATIOS_MIN[system]),
+      ...(ungrouped === undefined ? [] : grouped.map((ours) => ratioLine(ours, ungrouped, GROUPED_RATIO_MIN))),
+    ];
+  });
+  return [
+    `${CONSUMERS} consumer processes with a concurrency of ${CONCURRENCY} drain ${jobs} empty jobs; medians`,
+    aligned([['system', 'groups', 'jobs/s', 'min-max', 'consumers us', 'servers us'], ...cells]),
+    ...verdicts,
+  ].join('\n');
+}
+
+async function addReport(rows: readonly Row[], { seconds, rounds }: Settings): Promise<string> {
+  const results = await measureInTurns(rows, rounds, ({ clients, groups }) => clients.add(seconds, groups));
+  return [
+    `${CALLERS} callers in one process add single jobs; medians`,
+    aligned([['system', 'groups', 'adds/s', 'min-max'], ...results.map(rateCells)]),
+    ...CLUSTERS.flatMap((system) => peerLines(results, system)),
+  ].join('\n');
+}
+
+async function latencyReport(rows: readonly Row[]): Promise<string> {
+  const cells = [];
+  for (const { system, groups, clients } of rows.filter((row) => !isPeer(row.system))) {
+    const latencies = await clients.latencies(LONE_JOBS, groups);
+    cells.push([system, String(groups), spreadOf(latencies).median.toFixed(2)]);
+  }
+  return `from add to the start of a lone job on an idle queue\n${aligned([['system', 'groups', 'p50 ms'], ...cells])}`;
+}
+
+function rateOf({ rounds }: Result): ReturnType<typeof spreadOf> {
+  return spreadOf(rounds.map(({ perSecond }) => perSecond));
+}
+
+function rateCells(result: Result): string[] {
+  const { median, min, max } = rateOf(result);
+  return [result.system, String(result.groups), median.toFixed(0), `${min.toFixed(0)}-${max.toFixed(0)}`];
+}
+
+/** Compares `system` with the fastest peer that has groups, and without groups with BullMQ, if those rows ran. */
+function peerLines(results: readonly Result[], system: System, groupedRatioMin?: number): string[] {
+  return [PEER_GROUPS, 0].flatMap((groups) => {
+    const alike = results.filter((result) => result.groups === groups);
+    const ours = alike.find((result) => result.system === system);
+    const peers = alike.filter((result) => isPeer(result.system));
+    const [fastest] = peers.toSorted((a, b) => rateOf(b).median - rateOf(a).median);
+    if (ours === undefined || fastest === undefined) return [];
+    return [ratioLine(ours, fastest, groups === 0 ? undefined : groupedRatioMin)];
+  });
+}
+
+function ratioLine(ours: Result, base: Result, least: number | undefined): string {
+  const ratio = spreadOf(ours.rounds.map(({ perSecond }, round) => perSecond / (base.rounds[round]?.perSecond ?? NaN)));
+  const name = [ours, base].map(({ system, groups }) => `${system} with ${groups || 'no'} groups`).join(' / ');
+  if (least === undefined) return `no target  ${name}: ${spreadText(ratio)}`;
+  return verdictLine(ratio.median >= least, `${name}: at least ${least}`, ratio);
+}
