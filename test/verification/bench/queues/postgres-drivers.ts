@@ -32,9 +32,12 @@ interface PgBoss {
 }
 
 const POOL_SIZE = 10;
-const POLL_MS = 10;
+const GRAPHILE_POLL_MS = 10;
+/** A third of the groups. With larger batches, one consumer locks all named queues. */
 const GRAPHILE_BATCH_SIZE = 100;
+/** Each fetch scans the whole backlog, so it is fastest to fetch the head of every group, and to poll rarely. */
 const PG_BOSS_BATCH_SIZE = 300;
+const PG_BOSS_POLL_MS = 50;
 
 async function openPool(endpoint: string): Promise<Pg.Pool> {
   const { Pool } = await importPeer<typeof Pg>('pg');
@@ -56,7 +59,7 @@ export async function connectGraphileWorker(endpoint: string): Promise<Driver> {
   await utils.migrate();
   const worker = {
     concurrentJobs: CONCURRENCY,
-    pollInterval: POLL_MS,
+    pollInterval: GRAPHILE_POLL_MS,
     localQueue: { size: GRAPHILE_BATCH_SIZE },
     completeJobBatchDelay: 0,
   };
@@ -105,7 +108,7 @@ export async function connectPgBoss(endpoint: string): Promise<Driver> {
               const jobs = await boss.fetch(name, { batchSize: PG_BOSS_BATCH_SIZE });
               for (const job of jobs) handle(job.data.index);
               const ids = jobs.map(({ id }) => id);
-              await (ids.length === 0 ? delay(50) : boss.complete(name, ids));
+              await (ids.length === 0 ? delay(PG_BOSS_POLL_MS) : boss.complete(name, ids));
             }
           };
           const running = loop();

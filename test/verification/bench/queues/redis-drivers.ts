@@ -33,9 +33,10 @@ interface BullMq {
 /** GroupMQ sends concurrent adds in one script call. Two such batches are in flight with 64 callers. */
 const AUTO_BATCH = { size: 32, maxWaitMs: 1 };
 
+/** `enableAutoPipelining` stays off, because it slows down the consumers of both libraries. */
 async function connectRedis(endpoint: string): Promise<IoRedis.Redis> {
   const { Redis } = await importPeer<typeof IoRedis>('ioredis');
-  const redis = new Redis(`redis://${endpoint}`, { maxRetriesPerRequest: null, enableAutoPipelining: true });
+  const redis = new Redis(`redis://${endpoint}`, { maxRetriesPerRequest: null });
   await redis.ping();
   return redis;
 }

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { startDatabase } from '../../../client/integrations/fence/databases.js';
 import { newestNode } from '../../../harness/etcd.js';
-import { spreadOf } from '../../../integration/e2e/figures.js';
+import { type Spread, spreadOf } from '../../../integration/e2e/figures.js';
 import type { Schedule } from '../compare.js';
 import { startCluster, startRedis } from '../lineup.js';
 import { CALLERS, spreadText, verdictLine } from '../recipes.js';
@@ -164,7 +164,7 @@ async function latencyReport(rows: readonly Row[]): Promise<string> {
   return `from add to the start of a lone job on an idle queue\n${aligned([['system', 'groups', 'p50 ms'], ...cells])}`;
 }
 
-function rateOf({ rounds }: Result): ReturnType<typeof spreadOf> {
+function rateOf({ rounds }: Result): Spread {
   return spreadOf(rounds.map(({ perSecond }) => perSecond));
 }
 
