@@ -171,8 +171,16 @@ export type {
 } from './recipes/feed/feed.js';
 export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.js';
 export type { Partition, Partitions, PartitionsOptions } from './recipes/sets/partitions.js';
-export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './recipes/queue/queue.js';
-export type { Job } from './recipes/queue/queue-attempt.js';
+export type {
+  DeadLetter,
+  JobOptions,
+  ProcessOptions,
+  Queue,
+  QueueOptions,
+  QueueStatsOptions,
+} from './recipes/queue/queue.js';
+export type { QueueStats } from './recipes/queue/queue-jobs.js';
+export type { Job } from './recipes/queue/job.js';
 export type { InstanceState } from '#common/recipes/registry.js';
 export type { RegisterOptions, Registration } from './recipes/registry/registration.js';
 export type { Instance, InstanceList, Registry } from './recipes/registry/registry.js';

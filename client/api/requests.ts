@@ -204,6 +204,8 @@ function checkOp(op: TxnOp): void {
     case 'add':
     case 'enqueue':
     case 'rerun':
+    case 'groupEnqueue':
+    case 'dispatch':
     case 'claim':
     case 'getOne':
       return checkKey(op.key);

@@ -1,5 +1,13 @@
 /** Encodes transactions and decodes their responses. Results are matched to operations by position. */
-import { AddRequest, AddResponse, AppendResponse, ClaimRequest, EnqueueRequest } from '@quorate/proto/etcd/kv.js';
+import {
+  AddRequest,
+  AddResponse,
+  AppendResponse,
+  ClaimRequest,
+  DispatchRequest,
+  EnqueueRequest,
+  GroupEnqueueRequest,
+} from '@quorate/proto/etcd/kv.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
@@ -52,18 +60,22 @@ export type TxnOp =
   | { readonly kind: 'add'; readonly key: Bytes; readonly delta: number; readonly options: AddFields }
   | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> }
   | { readonly kind: 'enqueue' | 'rerun'; readonly key: string; readonly fields: EnqueueFields }
+  | { readonly kind: 'groupEnqueue'; readonly key: string; readonly fields: EnqueueFields & GroupFields }
+  | { readonly kind: 'dispatch'; readonly key: string; readonly fields: DispatchFields }
   | { readonly kind: 'claim'; readonly key: string; readonly fields: ClaimFields }
   /** `name` is the lock's name in the cluster, which includes the namespace of its holder. */
   | { readonly kind: 'release'; readonly name: Buffer; readonly attempt: string };
 
-// The fields of EnqueueRequest and ClaimRequest. The published types must not import the generated ones.
+// The fields of the requests for queues. The published types must not import the generated ones.
 type EnqueueFields = Readonly<Record<'value' | 'place' | 'id', Buffer> & { maxDepth: number }>;
+type GroupFields = Readonly<{ rerun: boolean; maxGroupDepth: number; leavesGroup: boolean }>;
+type DispatchFields = Readonly<{ limit: number | undefined; group: Buffer }>;
 type ClaimFields = Readonly<
   Record<'consumer' | 'id', Buffer> & { slot: number; lease: bigint; token: bigint; done: boolean }
 >;
 
 /** The operations that the generated code encodes. */
-type GeneratedOp = Extract<TxnOp, { kind: 'add' | 'enqueue' | 'rerun' | 'claim' }>;
+type GeneratedOp = Extract<TxnOp, { kind: 'add' } | { fields: object }>;
 
 export interface AddFields extends Pick<PutFields, 'lease'> {
   readonly min?: number | undefined;
@@ -178,6 +190,8 @@ const opFields = {
   claim: 1004,
   release: 1005,
   rerun: 1006,
+  groupEnqueue: 1007,
+  dispatch: 1008,
 } as const;
 
 function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: TxnOp): void {
@@ -221,6 +235,8 @@ function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnO
 function encoded(namespace: Namespace, op: GeneratedOp): Uint8Array {
   const key = bufferFrom(boundsOf(namespace, op.key).key);
   if (op.kind === 'claim') return ClaimRequest.encode({ prefix: key, ...op.fields }).finish();
+  if (op.kind === 'groupEnqueue') return GroupEnqueueRequest.encode({ prefix: key, ...op.fields }).finish();
+  if (op.kind === 'dispatch') return DispatchRequest.encode({ prefix: key, ...op.fields }).finish();
   if (op.kind !== 'add') return EnqueueRequest.encode({ prefix: key, ...op.fields }).finish();
   const { min, max, lease, reportBounds } = op.options;
   return AddRequest.encode({

@@ -1,13 +1,16 @@
 /**
- * The stored form of a queue. The server's operations `enqueue` and `claim` own the keys `ready/`, `idle/`, `active/`,
- * `ids/` and `depth`. Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION` and `consumers/LEASE`.
+ * The stored form of a queue. The server's operations own the keys that server/state/txn/queue-writer.ts describes.
+ * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION` and `consumers/LEASE`.
  */
 import { isName, parseJsonObject, stringOrUndefined } from './fields.js';
 import { QUEUE_LAYOUT } from './layouts.js';
+import { GROUP_CONSUMER_START, storedGroupId, withGroupId } from './queue-groups.js';
 
 /** A job is stored as one line of JSON with these fields, followed by its payload. */
 export interface StoredJob {
   readonly id: string;
+  /** The job's group, as `groupIdOf` encodes it. */
+  readonly groupId?: string | undefined;
   /** The attempts that ended with an error. */
   readonly failures: number;
   /** The attempts whose consumer died or lost its lease. */
@@ -35,14 +38,19 @@ export interface ConsumerRecord {
   readonly name: string | undefined;
   readonly concurrency: number;
   readonly stopping: boolean;
+  /** False for a consumer of 0.10.0. */
+  readonly supportsGroups: boolean;
 }
 
-/** The prefixes of a queue's keys. Only `depth` is a single key. */
-export type QueueKeys = Readonly<Record<'prefix' | 'depth' | JobState | 'ids' | 'idle' | 'consumers', string>>;
+/** The prefixes of a queue's keys. `depth` and `limit` are single keys. */
+export type QueueKeys = Readonly<
+  Record<'prefix' | 'depth' | 'limit' | JobState | 'ids' | 'idle' | 'consumers' | 'heads' | 'waiting' | 'aside', string>
+>;
 
 export const JOB_STATES = ['ready', 'delayed', 'active', 'dead'] as const;
 export type JobState = (typeof JOB_STATES)[number];
 
+/** The most bytes of a job's payload and encoded group together. */
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
 /** With the longest ID and payload, a job still fits into the server's limit, even if JSON escapes every character. */
 export const ERROR_LENGTH_MAX = 500;
@@ -51,6 +59,8 @@ export const REMEMBERED_CONSUMERS_MAX = 64;
 const CONSUMER_ID = /^[\w-]{1,20}$/;
 /** The digits of a slot's number in its keys. The state machine writes them, so a change needs a feature level. */
 export const SLOT_DIGITS = 4;
+/** The slots from this number hold jobs that a consumer has claimed ahead. They get a job only if no other slot is free. */
+export const FIRST_AHEAD_SLOT = 1_000;
 export const DUE_DIGITS = 16;
 
 /** Formats the Unix time with which the key of a job continues after `delayed/`. */
@@ -84,13 +94,17 @@ export function queueKeys(name: string, namespace = ''): QueueKeys {
     ids: `${prefix}ids/`,
     idle: `${prefix}idle/`,
     consumers: `${prefix}consumers/`,
+    limit: `${prefix}limit`,
+    heads: `${prefix}heads/`,
+    waiting: `${prefix}waiting/`,
+    aside: `${prefix}aside/`,
   };
 }
 
-export function encodeJob({ id, failures, losses, error, payload, ...routing }: StoredJob): Buffer {
+export function encodeJob({ id, groupId, failures, losses, error, payload, ...routing }: StoredJob): Buffer {
   const rest = error === undefined ? routing : { error: error.slice(0, ERROR_LENGTH_MAX) };
   const header = JSON.stringify({ id, failures, losses, ...rest });
-  return Buffer.concat([Buffer.from(`${header}\n`), payload]);
+  return Buffer.concat([Buffer.from(`${groupId === undefined ? header : withGroupId(header, groupId)}\n`), payload]);
 }
 
 /** Returns undefined if the value is not a job. */
@@ -108,6 +122,7 @@ export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | unde
   if (!isName(id) || typeof failures !== 'number' || typeof losses !== 'number') return undefined;
   return {
     id,
+    groupId: storedGroupId(line),
     failures,
     losses,
     failedOn: decodeIds(failedOn),
@@ -136,15 +151,24 @@ export function decodeJob({ value, modRevision }: Readonly<{ value: Uint8Array; 
   const job = tryDecodeJob(bytes);
   if (job !== undefined) return job;
   const invalid = { id: `invalid-${modRevision}`, failures: 0, losses: 0, error: 'the stored value is not a job' };
-  return { ...invalid, payload: bytes.subarray(0, PAYLOAD_BYTES_MAX) };
+  // The state machine still counts the value as the head of a group that it starts with.
+  const groupId = storedGroupId(bytes.toString('latin1', 0, PAYLOAD_BYTES_MAX));
+  return { ...invalid, groupId, payload: bytes.subarray(0, PAYLOAD_BYTES_MAX) };
 }
 
-export function encodeConsumer({ name, concurrency, stopping, id }: ConsumerRecord): string {
-  return JSON.stringify({ name, concurrency, stopping, id });
+export function encodeConsumer({ name, concurrency, stopping, id }: Omit<ConsumerRecord, 'supportsGroups'>): string {
+  return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id }).slice(1);
 }
 
 export function decodeConsumer(text: string): ConsumerRecord | undefined {
   const { name, concurrency, stopping, id } = parseJsonObject(text);
   if (typeof concurrency !== 'number') return undefined;
-  return { id: stringOrUndefined(id), name: stringOrUndefined(name), concurrency, stopping: stopping !== false };
+  const supportsGroups = text.startsWith(GROUP_CONSUMER_START);
+  return {
+    id: stringOrUndefined(id),
+    name: stringOrUndefined(name),
+    concurrency,
+    stopping: stopping !== false,
+    supportsGroups,
+  };
 }

@@ -17,7 +17,8 @@ import { memberName } from './member-name.js';
  *       the reserve of sessions and lock names for owners that use little
  *   8   leases with an outage grace
  *   9   expiring locks: a duration in a lock request, GrantExtendCommand and GrantReleaseOwnedCommand
- *  10   releases that spare an extended lock, and the record of whether an expiring lock has been extended
+ *  10   releases that spare an extended lock, and the record of whether an expiring lock has been extended;
+ *       the groups and the limit of a queue, with the operation `dispatch`
  */
 export const FEATURE_LEVEL = 10;
 

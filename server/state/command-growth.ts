@@ -1,4 +1,5 @@
 /** Estimates by how much a command can grow the heap, before it is appended to the log. */
+import { storedGroupId } from '#common/recipes/queue-groups.js';
 import { DELETING_KEY_BYTES, type HeapUse } from '../lib/memory-budget.js';
 import {
   grantBytes,
@@ -74,12 +75,16 @@ export function growthOfOp(op: TxnOp, state: StateView): Growth | undefined {
     case 'claim':
       // A claim with a token ends an attempt. Without one, it opens a slot.
       return op.token > 0 ? undefined : { use: 'coordination', bytes: keyBytes(op) + 2 * op.consumer.length };
+    case 'dispatch':
+      return op.limit === undefined || op.limit === 0 ? undefined : { use: 'coordination', bytes: keyBytes(op) };
     case 'enqueue': {
-      // A new job may also create the keys for the depth of its queue and for its ID.
-      const keys = 1 + Number(op.maxDepth > 0) + Number(op.id !== '');
+      // A new job may also create the keys for the depth of its queue and for its ID, and any job one for its group.
+      const group = storedGroupId(op.value);
+      const keys = 1 + Number(op.maxDepth > 0) + Number(op.id !== '') + Number(group !== undefined);
+      const groupBytes = group === undefined ? 0 : 2 * group.length + op.place.length;
       return {
         use: 'data',
-        bytes: keys * keyBytes(op) + op.place.length + op.id.length + stringBytes(op.value.length),
+        bytes: keys * keyBytes(op) + op.place.length + op.id.length + groupBytes + stringBytes(op.value.length),
       };
     }
     default:

@@ -8,7 +8,7 @@ import type { Command, TxnOp } from './model/command.js';
 import type { NewRequest } from './model/grant-entry.js';
 import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
 import { lookUpOpKind } from './txn/op-kinds.js';
-import { RERUN_LEVEL } from './txn/queue.js';
+import { GROUP_LEVEL, RERUN_LEVEL } from './txn/queue-writer.js';
 
 const SECURE_PEERS_LEVEL = 3;
 const COUNT_COMPARE_LEVEL = 5;
@@ -18,8 +18,9 @@ const OUTAGE_GRACE_LEVEL = 8;
 
 export function levelOf(command: Command): number {
   if (command.kind === 'leaseGrant' && command.outageGraceMs !== undefined) return OUTAGE_GRACE_LEVEL;
-  if (reserveUseOf(command) !== undefined) return RESERVE_LEVEL;
-  if (command.kind === 'txn') return levelOfOp(command);
+  const reserveLevel = reserveUseOf(command) === undefined ? 0 : RESERVE_LEVEL;
+  if (command.kind === 'txn') return Math.max(reserveLevel, levelOfOp(command));
+  if (reserveLevel > 0) return reserveLevel;
   if (command.kind === 'grantAcquire') return levelOfAcquire(command);
   if (command.kind === 'grantRelease' && command.unlessExtended === true) return WITHDRAWAL_LEVEL;
   if (command.kind === 'leaseRevoke' && command.isForced === true) return FORCED_REVOKE_LEVEL;
@@ -34,6 +35,7 @@ function levelOfAcquire({ names, steals, durationMs }: Pick<NewRequest, 'names' 
 }
 
 function levelOfOp(op: TxnOp): number {
+  if (op.kind === 'enqueue' && (op.maxGroupDepth !== undefined || op.leavesGroup === true)) return GROUP_LEVEL;
   if (op.kind === 'enqueue' && op.isRerun === true) return RERUN_LEVEL;
   if (op.kind !== 'txn') return lookUpOpKind(op).level;
   let level = op.compares.some(({ target }) => target === 'count') ? COUNT_COMPARE_LEVEL : 0;

@@ -111,7 +111,7 @@ describe.runIf(requirePeer('quorate'))('a lock whose requests time out', () => {
     await holder.mutex(name).acquire();
     const waiting = async () => (await holder.locks.query()).pending.length;
     for (let count = 0; count < 5; count += 1) {
-      const response = fetch(`${url}/locks/${name}?wait=3`, { method: 'POST' });
+      const response = fetch(`${url}/locks/${encodeURIComponent(name)}?wait=3`, { method: 'POST' });
       await expect.poll(() => clock.advance(10).then(waiting)).toBe(1);
       await clock.advance(20_000);
       expect((await response).status).toBe(409);

@@ -1,38 +1,45 @@
 /**
- * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time. The server puts jobs into
- * free slots, and the consumer watches only its own slots, so a job wakes one consumer.
+ * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time, and further slots while it
+ * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
-import { decodeJob, encodeConsumer, formatSlot, slotOf, type StoredJob } from '#common/recipes/queue.js';
-import { del, get, type Op } from '../../api/txn.js';
-import type { CallOptions } from '../../calls/caller.js';
+import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '#common/recipes/queue.js';
+import { get, put } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffDelayMs } from '../../core/backoff.js';
 import { isQuorateError } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { RangeMirror } from '../runtime/range-mirror.js';
-import { BATCH_OPS, lost, type Worker } from '../workers/worker.js';
+import type { Worker } from '../workers/worker.js';
+import { BACKLOG_GAP_MS_MAX, ClaimAhead, WAIT_MS_MAX } from './claim-ahead.js';
+import { QueueAcks } from './queue-acks.js';
 import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
 import { QueueRotation } from './queue-rotation.js';
+import { type Arrival, QueueSlots } from './queue-slots.js';
 import type { QueueStore } from './queue-store.js';
 import { QueueUpkeep } from './queue-upkeep.js';
 
-/** A job that is in a slot and has not started. */
-interface Arrival {
-  readonly kv: KeyValue;
-  readonly job: StoredJob;
+/** An attempt that has started, and whose end is not stored yet. */
+interface Started<Value> {
+  readonly arrival: Arrival;
+  readonly attempt: Attempt<Value>;
+  readonly ended: Promise<unknown>;
+}
+
+/** What a consumer passes from one lease to the next. */
+export interface ConsumerStart {
+  /** The consumer's previous lease, if an outage has ended it. */
+  readonly lostInOutage: string | undefined;
+  /** Set until the consumer has stored its `globalConcurrency`. A later lease must not overwrite that of a newer consumer. */
+  readonly onLimitStored: (() => void) | undefined;
 }
 
 /** Each lost consumer after the first divides the number of jobs that run together with a job by this factor. */
-const GROUP_DIVISOR = 4;
-/** How long a separated group waits for the consumer's running jobs, which may never end. */
+const SUSPECTS_DIVISOR = 4;
+/** How long separated suspects wait for the consumer's running jobs, which may never end. */
 const DRAIN_MS_MAX = 30_000;
-/** Bounds how long a group has the consumer to itself, because a hung job also loses a consumer with every deploy. */
+/** Bounds how long suspects have the consumer to themselves, because a hung job also loses a consumer with every deploy. */
 const SEPARATION_MS_PER_LOSS = 30_000;
 /** How long a slot stays closed after it has deferred a job. */
 const SLOT_PAUSE = { baseMs: 2, maxMs: 1_000 } as const;
-/** The slots that one transaction withdraws. Its response can hold a job for each. */
-const WITHDRAWN_SLOTS_MAX = 8;
 
 export class QueueConsumer<Value> {
   readonly #worker: Worker;
@@ -40,220 +47,236 @@ export class QueueConsumer<Value> {
   readonly #settings: ConsumerSettings<Value>;
   readonly #attemptDeps: AttemptDeps<Value>;
   readonly #rotation: QueueRotation;
-  readonly #slots: readonly number[];
-  readonly #activePrefix: string;
-  readonly #active = new RangeMirror();
+  readonly #slots: QueueSlots;
+  readonly #ahead: ClaimAhead;
   readonly #changes: ChangeSignal;
-  /** For each slot, the revision up to which its jobs have been handled. */
-  readonly #tokens = new Map<number, number>();
-  /** The attempts in progress, by slot. */
-  readonly #running = new Map<
-    number,
-    { readonly key: string; readonly attempt: Attempt<Value>; readonly ended: Promise<unknown> }
-  >();
-  /** The latest opening of all slots. */
-  #opening: Promise<unknown> | undefined;
-  #isSeparating = false;
+  readonly #started = new Set<Started<Value>>();
+  /** The jobs that count toward `concurrency`, by slot: their functions have not returned. */
+  readonly #running = new Map<number, StoredJob>();
+  /** The number of running jobs that have lost a consumer. A crash must not add losses to jobs that wait behind them. */
+  #runningWithLoss = 0;
+  #backlogSeenAt = 0;
+  /** True while the consumer withdraws its slots, and neither starts nor takes jobs. */
+  #isPaused = false;
   #deferralsInARow = 0;
 
   constructor(worker: Worker, store: QueueStore, settings: ConsumerSettings<Value>) {
     this.#worker = worker;
     this.#store = store;
     this.#settings = settings;
-    this.#attemptDeps = { worker, store, settings, takesJobs: () => this.#takesJobs() };
     this.#rotation = new QueueRotation(worker, store.keys);
-    this.#slots = Array.from({ length: settings.concurrency }, (_, slot) => slot);
-    this.#activePrefix = `${store.keys.active}${worker.lease.id}/`;
+    this.#slots = new QueueSlots(worker, store, this.#rotation);
+    this.#ahead = new ClaimAhead(settings.concurrency);
     this.#changes = new ChangeSignal(worker.deps.clock);
+    const acks = new QueueAcks(worker, (ms) => this.#ahead.onRoundTrip(ms));
+    this.#attemptDeps = { worker, store, settings, acks, takesJobs: (slot) => this.#takesJobs && this.#uses(slot) };
   }
 
-  /** `lostInOutage` is the consumer's previous lease, if an outage has ended it. */
-  async run(lostInOutage: string | undefined): Promise<void> {
+  async run({ lostInOutage, onLimitStored }: ConsumerStart): Promise<void> {
     const worker = this.#worker;
-    await worker.send((options) => this.#announce(false, options));
+    const { globalConcurrency = 0 } = this.#settings;
+    const storedLimit = await this.#announce(false, worker.signal);
+    if (onLimitStored !== undefined && storedLimit !== globalConcurrency)
+      await this.#store.fillSlots(worker, globalConcurrency);
+    onLimitStored?.();
     const consumers = worker.follow({ prefix: this.#store.keys.consumers });
-    void worker.spawn(new QueueUpkeep(worker, this.#store, consumers, lostInOutage).run());
+    void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
     void worker.spawn(this.#rotation.run(consumers));
-    void worker.spawn(this.#watchSlots());
-    await worker.spawn(worker.repeat(this.#changes, () => this.#startNew()));
-    if (isQuorateError(worker.signal.reason, 'CLOSED')) {
-      for (const { attempt } of this.#running.values()) attempt.assignment.requestStop(worker.signal.reason);
-      // The next oldest consumer takes over the upkeep.
-      void worker.spawn(worker.send((options) => this.#announce(true, options), worker.lease.signal));
-      await worker.drain(
-        this.#settings.stopTimeout,
-        this.#slots.map((slot) => this.#close(slot)),
-      );
-    }
-    for (const { attempt } of this.#running.values()) attempt.assignment.end('the consumer has stopped');
+    void worker.spawn(this.#slots.watch(() => this.#onSlotsChanged()));
+    await worker.spawn(worker.repeat(this.#changes, () => this.#step()));
+    if (isQuorateError(worker.signal.reason, 'CLOSED')) await this.#stop();
+    for (const { attempt } of this.#started) attempt.assignment.end('the consumer has stopped');
   }
 
-  #takesJobs(): boolean {
-    return !this.#isSeparating && !this.#worker.signal.aborted;
+  get #takesJobs(): boolean {
+    return !this.#isPaused && !this.#worker.signal.aborted;
   }
 
-  #announce(stopping: boolean, options: CallOptions): Promise<unknown> {
+  #uses(slot: number): boolean {
+    return (
+      slot < this.#settings.concurrency || (slot >= FIRST_AHEAD_SLOT && slot < FIRST_AHEAD_SLOT + this.#ahead.slots)
+    );
+  }
+
+  /** Stores the consumer's record. Returns the limit of the queue, or 0 if it has none. */
+  async #announce(stopping: boolean, signal: AbortSignal): Promise<number> {
     const { lease, deps } = this.#worker;
+    const { consumers, limit } = this.#store.keys;
     const { id, concurrency } = this.#settings;
     const record = encodeConsumer({ id, name: deps.instance, concurrency, stopping });
-    return deps.kv.put(`${this.#store.keys.consumers}${lease.id}`, record, { ...options, lease });
+    const { results } = await this.#worker.send(
+      (options) =>
+        deps
+          .txn()
+          .then(put(consumers + lease.id, record, { lease }), get(limit))
+          .commit(options),
+      signal,
+    );
+    return Number(results[1]?.text() ?? 0);
   }
 
-  async #open(slots: readonly number[]): Promise<void> {
-    const { lease, deps } = this.#worker;
-    for (let first = 0; first < slots.length && this.#takesJobs(); first += BATCH_OPS) {
-      const claimOf = (slot: number): Op<unknown> => this.#store.claim({ consumer: lease.id, slot, takesNext: true });
-      const batch = slots.slice(first, first + BATCH_OPS);
-      await this.#worker.commit(deps.txn().then(...this.#rotation.deleteOps(batch), ...batch.map(claimOf)));
+  #onSlotsChanged(): void {
+    for (const { arrival, attempt } of this.#started)
+      if (this.#slots.hasLeft(arrival.kv.key, arrival.kv.modRevision)) attempt.onJobGone();
+    this.#changes.notify();
+  }
+
+  /** Starts the jobs that have arrived. Returns how long the consumer may wait for the next change. */
+  #step(): number | undefined {
+    if (this.#isPaused || !this.#slots.isKnown) return undefined;
+    const now = this.#worker.deps.clock.now();
+    const { arrivals } = this.#slots;
+    for (const arrival of arrivals.values()) {
+      const { slot, job } = arrival;
+      if (job.losses === 0) continue;
+      if (this.#ahead.slots > 0 || !this.#uses(slot)) return this.#pauseFor(() => this.#handBackAll());
+      if (this.#isSuspect(arrival) && !this.#running.has(slot)) return this.#pauseFor(() => this.#separate());
     }
-  }
-
-  /** An operator who removes a job leaves its slot closed, so every removal, even a missed one, must open the slot. */
-  async #watchSlots(): Promise<void> {
-    const worker = this.#worker;
-    const active = this.#active;
-    const filledAt = new Map<string, number>();
-    // The slots' tokens repeat after a rollback, so the consumer starts again with new slots.
-    const onRollback = (): void => worker.end(lost("the cluster has lost data about this consumer's jobs"));
-    for await (const batch of worker.watch({ prefix: this.#activePrefix }, active, onRollback)) {
-      const wentBack = batch.kind === 'resync' && active.isKnown && batch.revision <= active.revision;
-      if (wentBack && [...this.#tokens.values()].some((token) => token >= batch.revision)) return onRollback();
-      const wasKnown = active.isKnown;
-      for (const event of batch.kind === 'events' ? batch.events : []) {
-        if (event.kind === 'put') filledAt.set(event.kv.key, event.kv.modRevision);
-        else if (this.#isNew(event.key, filledAt.get(event.key) ?? Infinity))
-          void worker.spawn(this.#open([slotOf(event.key)]));
-        else this.#rotation.onEmptied(slotOf(event.key), event.revision);
-      }
-      active.apply(batch);
-      if (!active.isKnown) continue;
-      if (!wasKnown) {
-        filledAt.clear();
-        this.#opening = worker.spawn(this.#open(this.#slots));
-      }
-      for (const { key, attempt } of this.#running.values()) {
-        const { token } = attempt.assignment;
-        if (active.revision > token && active.keys.get(key)?.modRevision !== token) attempt.onJobGone();
-      }
-      this.#changes.notify();
+    for (const arrival of arrivals.values()) {
+      if (this.#running.size >= this.#settings.concurrency) break;
+      if (!this.#running.has(arrival.slot)) void this.#start(arrival);
     }
+    // A job whose function has committed `ackOp` keeps the next job of its own slot, which costs no further writes.
+    const oldest = [...arrivals.values()].find(({ slot }) => this.#ahead.slots > 0 || !this.#running.has(slot));
+    const waitEndsAt = (oldest?.arrivedAt ?? Infinity) + WAIT_MS_MAX;
+    const aheadEndsAt = this.#ahead.slots > 0 ? this.#backlogSeenAt + BACKLOG_GAP_MS_MAX : Infinity;
+    const waitMs = Math.min(waitEndsAt, aheadEndsAt) - now;
+    if (waitMs <= 0) return this.#pauseFor(() => this.#handBackAll());
+    this.#openMissing();
+    return waitMs;
   }
 
-  #isNew(key: string, revision: number): boolean {
-    return revision > (this.#tokens.get(slotOf(key)) ?? 0);
+  /** A job that still runs in a slot that the consumer no longer uses keeps one of the other slots closed. */
+  #openMissing(): void {
+    const { open } = this.#slots;
+    const { concurrency } = this.#settings;
+    const wanted = concurrency + this.#ahead.slots;
+    if (open.size >= wanted || !this.#takesJobs) return;
+    const occupied = new Set([...open, ...this.#running.keys()]);
+    const used = Array.from({ length: wanted }, (_, at) =>
+      at < concurrency ? at : FIRST_AHEAD_SLOT + at - concurrency,
+    );
+    const missing = used.filter((slot) => !occupied.has(slot)).slice(0, Math.max(0, wanted - occupied.size));
+    if (missing.length > 0) this.#slots.openAll(missing);
   }
 
-  #startNew(): void {
-    if (this.#isSeparating) return;
-    const arrivals: Arrival[] = [];
-    for (const kv of this.#active.keys.values())
-      if (!this.#running.has(slotOf(kv.key)) && this.#isNew(kv.key, kv.modRevision))
-        arrivals.push({ kv, job: decodeJob(kv) });
-    if (arrivals.some((arrival) => this.#isSuspect(arrival))) void this.#worker.spawn(this.#separate());
-    else for (const arrival of arrivals) void this.#start(arrival);
-  }
-
-  #begin({ kv, job }: Arrival): Attempt<Value> {
-    this.#tokens.set(slotOf(kv.key), kv.modRevision);
-    return new Attempt(this.#attemptDeps, kv, job);
+  #begin(arrival: Arrival): Attempt<Value> {
+    this.#slots.take(arrival);
+    return new Attempt(this.#attemptDeps, arrival.kv, arrival.job);
   }
 
   #start(arrival: Arrival): Promise<unknown> {
     const worker = this.#worker;
-    const { key } = arrival.kv;
-    const slot = slotOf(key);
     const attempt = this.#begin(arrival);
+    const onReturned = this.#countAsRunning(arrival);
     // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
-    const running = worker.call(() => attempt.run(), {
+    const running = worker.call(() => attempt.run(onReturned), {
       isRecorded: true,
       stop: (reason) => attempt.assignment.requestStop(reason),
     });
     const ended = worker.spawn(running).then(() => {
-      this.#running.delete(slot);
+      onReturned();
+      this.#started.delete(started);
       attempt.assignment.forgetKey();
       this.#deferralsInARow = attempt.isDeferred ? this.#deferralsInARow + 1 : 0;
-      if (attempt.leavesSlotClosed) void worker.spawn(this.#reopen(slot));
-      this.#changes.notify();
+      if (attempt.leavesSlotClosed && this.#slots.isLatest(arrival)) void worker.spawn(this.#reopen(arrival));
     });
-    this.#running.set(slot, { key, attempt, ended });
+    const started = { arrival, attempt, ended };
+    this.#started.add(started);
     return ended;
   }
 
+  /** Returns an idempotent function that gives the job's share of `concurrency` to the next job. */
+  #countAsRunning({ slot, kv, job }: Arrival): () => void {
+    const { clock } = this.#worker.deps;
+    const startedAt = clock.now();
+    // A key that is written again shows that an acknowledgement has found a further job.
+    const isFromBacklog = kv.version > 1;
+    if (isFromBacklog) this.#backlogSeenAt = startedAt;
+    this.#running.set(slot, job);
+    this.#runningWithLoss += Number(job.losses > 0);
+    return () => {
+      if (this.#running.get(slot) !== job) return;
+      this.#running.delete(slot);
+      this.#ahead.onJob(clock.now() - startedAt, isFromBacklog && this.#runningWithLoss === 0 && !this.#isPaused);
+      this.#runningWithLoss -= Number(job.losses > 0);
+      this.#changes.notify();
+    };
+  }
+
   /** A consumer that only defers jobs slows down, which leaves the backlog to the consumers that can run it. */
-  async #reopen(slot: number): Promise<void> {
+  async #reopen(arrival: Arrival): Promise<void> {
     const { deps, signal } = this.#worker;
     if (this.#deferralsInARow > 0) await pause(deps.clock, backoffDelayMs(SLOT_PAUSE, this.#deferralsInARow), signal);
-    await this.#open([slot]);
-  }
-
-  /** Returns how many jobs may run together if `job` is among them. */
-  #groupSize({ losses }: StoredJob): number {
-    return Math.max(1, Math.floor(this.#settings.concurrency / GROUP_DIVISOR ** Math.max(0, losses - 1)));
-  }
-
-  /** Whether the job has lost enough consumers to be suspected of crashing them. */
-  #isSuspect({ kv, job }: Arrival): boolean {
-    return this.#groupSize(job) < this.#settings.concurrency && slotOf(kv.key) in this.#slots;
-  }
-
-  /** Runs a small group of suspects with all other slots closed, so that a crash counts only against that group. */
-  async #separate(): Promise<void> {
-    const worker = this.#worker;
-    this.#isSeparating = true;
-    await this.#opening;
-    await this.#keepOneGroup();
-    const running = Array.from(this.#running.values(), ({ ended }) => ended);
-    await waitAtMost(worker.deps.clock, DRAIN_MS_MAX, Promise.all(running), worker.signal);
-    // Acknowledgements that were in flight may have taken more jobs.
-    const group = await this.#keepOneGroup();
-    worker.signal.throwIfAborted();
-    const groupEnded = Promise.all(group.map((arrival) => this.#start(arrival)));
-    await waitAtMost(
-      worker.deps.clock,
-      SEPARATION_MS_PER_LOSS * (group[0]?.job.losses ?? 1),
-      groupEnded,
-      worker.signal,
-    );
-    this.#isSeparating = false;
-    this.#opening = worker.spawn(this.#open(this.#slots));
+    if (this.#slots.isLatest(arrival) && !this.#slots.arrivals.has(arrival.slot)) this.#slots.open.delete(arrival.slot);
     this.#changes.notify();
   }
 
-  /** Withdraws all slots, and hands back the jobs that have not started, except for the group that it returns. */
-  async #keepOneGroup(): Promise<readonly Arrival[]> {
-    const arrivals: Arrival[] = [];
-    for (let first = 0; first < this.#slots.length; first += WITHDRAWN_SLOTS_MAX)
-      for (const arrival of await this.#withdraw(this.#slots.slice(first, first + WITHDRAWN_SLOTS_MAX)))
-        if (this.#isNew(arrival.kv.key, arrival.kv.modRevision)) arrivals.push(arrival);
-    arrivals.sort((a, b) => b.job.losses - a.job.losses || a.kv.modRevision - b.kv.modRevision);
-    const suspects = arrivals.filter(
-      (arrival) => this.#isSuspect(arrival) && !this.#running.has(slotOf(arrival.kv.key)),
-    );
-    const group = suspects.slice(0, suspects[0] && this.#groupSize(suspects[0].job));
-    for (const arrival of arrivals) if (!group.includes(arrival)) await this.#begin(arrival).handBack();
-    return group;
-  }
-
-  /** Stops the server from filling `slots`, and returns the jobs that are in them. */
-  async #withdraw(slots: readonly number[]): Promise<readonly Arrival[]> {
-    const { lease, deps } = this.#worker;
-    const reads = slots.map((slot) => get(this.#activePrefix + formatSlot(slot)));
-    const deletes = slots.map((slot) => del(`${this.#store.keys.idle}${formatSlot(slot)}/${lease.id}`));
-    const { results, revision } = await this.#worker.commit(
-      deps.txn().then(...reads, ...deletes, ...this.#rotation.deleteOps(slots)),
-      lease.signal,
-    );
-    return slots.flatMap((slot, at) => {
-      const kv = results[at] as KeyValue | null;
-      if (kv !== null) return [{ kv, job: decodeJob(kv) }];
-      this.#tokens.set(slot, revision);
-      return [];
+  /** Stops claiming ahead, and takes no job until `work` has ended. */
+  #pauseFor(work: () => Promise<unknown>): undefined {
+    this.#isPaused = true;
+    this.#ahead.reset();
+    void this.#worker.spawn(work()).then(() => {
+      this.#isPaused = false;
+      this.#changes.notify();
     });
   }
 
-  /** Waits for the slot's job, withdraws the slot, and returns a job that has arrived in it meanwhile. */
-  async #close(slot: number): Promise<void> {
-    await this.#running.get(slot)?.ended;
-    for (const arrival of await this.#withdraw([slot])) await this.#begin(arrival).handBack();
+  /** Withdraws `slots`, and hands back the jobs that have not started, except for those that `keep` selects. */
+  async #handBackAll(
+    slots: readonly number[] = [...this.#slots.open],
+    keep = (_: readonly Arrival[]): readonly Arrival[] => [],
+  ): Promise<readonly Arrival[]> {
+    // The acknowledgements that are not sent yet can take further jobs.
+    this.#attemptDeps.acks.flush();
+    const arrivals = (await this.#slots.withdraw(slots)).filter(({ kv }) => this.#slots.isNew(kv));
+    const kept = keep(arrivals);
+    const handBack = async (arrival: Arrival): Promise<void> => {
+      await this.#begin(arrival).handBack();
+      this.#slots.open.delete(arrival.slot);
+    };
+    await Promise.all(arrivals.filter((arrival) => !kept.includes(arrival)).map(handBack));
+    return kept;
+  }
+
+  /** Returns how many jobs may run together if `job` is among them. */
+  #suspectsMax({ losses }: StoredJob): number {
+    return Math.max(1, Math.floor(this.#settings.concurrency / SUSPECTS_DIVISOR ** Math.max(0, losses - 1)));
+  }
+
+  /** Whether the job has lost enough consumers to be suspected of crashing them. */
+  #isSuspect({ slot, job }: Arrival): boolean {
+    return this.#suspectsMax(job) < this.#settings.concurrency && this.#uses(slot);
+  }
+
+  /** Runs a few suspects with all other slots closed, so that a crash counts only against them. */
+  async #separate(): Promise<void> {
+    const { deps, signal } = this.#worker;
+    const keepSuspects = (arrivals: readonly Arrival[]): readonly Arrival[] => {
+      const suspects = arrivals.filter((arrival) => this.#isSuspect(arrival) && !this.#running.has(arrival.slot));
+      suspects.sort((a, b) => b.job.losses - a.job.losses);
+      return suspects.slice(0, suspects[0] && this.#suspectsMax(suspects[0].job));
+    };
+    await this.#handBackAll(undefined, keepSuspects);
+    await waitAtMost(deps.clock, DRAIN_MS_MAX, Promise.all(Array.from(this.#started, ({ ended }) => ended)), signal);
+    // Acknowledgements that were in flight may have taken more jobs.
+    const suspects = await this.#handBackAll(undefined, keepSuspects);
+    signal.throwIfAborted();
+    const ended = Promise.all(suspects.map((arrival) => this.#start(arrival)));
+    await waitAtMost(deps.clock, SEPARATION_MS_PER_LOSS * (suspects[0]?.job.losses ?? 1), ended, signal);
+  }
+
+  /** Hands back the jobs that have not started. The slot of a started job follows its end, which can take a further job. */
+  async #stop(): Promise<void> {
+    const worker = this.#worker;
+    for (const { attempt } of this.#started) attempt.assignment.requestStop(worker.signal.reason);
+    // The next oldest consumer takes over the upkeep.
+    void worker.spawn(this.#announce(true, worker.lease.signal));
+    const unstarted = this.#handBackAll([...this.#slots.open].filter((slot) => !this.#running.has(slot)));
+    const afterEnds = Array.from(this.#started, async ({ arrival, ended }) => {
+      await Promise.all([ended, unstarted]);
+      await this.#handBackAll([arrival.slot]);
+    });
+    await worker.drain(this.#settings.stopTimeout, [unstarted, ...afterEnds]);
   }
 }

@@ -1,5 +1,5 @@
 /** Passes a job on from a consumer on which it has failed, or whose schema rejects it. */
-import { decodeConsumer, encodeJob, type StoredJob } from '#common/recipes/queue.js';
+import { decodeConsumer, encodeJob, FIRST_AHEAD_SLOT, slotOf, type StoredJob } from '#common/recipes/queue.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -26,10 +26,11 @@ export function deferralMs({ deferrals = 0 }: StoredJob, random: Random): number
   );
 }
 
-/** Reads the consumers that are not stopping, and whose IDs are not in `excluded`. */
+/** Reads the consumers that can take the job, are not stopping, and whose IDs are not in `excluded`. */
 export async function findCandidates(
   worker: Worker,
   { keys, deps }: QueueStore,
+  { groupId }: StoredJob,
   excluded: readonly string[],
 ): Promise<Candidates> {
   const read = deps
@@ -40,9 +41,11 @@ export async function findCandidates(
   for (const kv of consumers?.entries ?? []) {
     const record = decodeConsumer(kv.text());
     const lease = kv.key.slice(keys.consumers.length);
-    if (record?.stopping === false && !excluded.includes(record.id ?? lease)) leases.add(lease);
+    const isEligible = record?.stopping === false && (record.supportsGroups || groupId === undefined);
+    if (isEligible && !excluded.includes(record.id ?? lease)) leases.add(lease);
   }
-  const free = idle?.entries.filter((kv) => leases.has(kv.lease)).sort((a, b) => a.modRevision - b.modRevision);
+  const isCandidate = (kv: KeyValue): boolean => leases.has(kv.lease) && slotOf(kv.text()) < FIRST_AHEAD_SLOT;
+  const free = idle?.entries.filter(isCandidate).sort((a, b) => a.modRevision - b.modRevision);
   return { count: leases.size, freeSlot: free?.[0] };
 }
 

@@ -6,9 +6,9 @@ import type { CallOptions } from '../../calls/caller.js';
 import { type LeaseId, leaseIdNumber } from '../../core/ids.js';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
 import { bufferFrom } from '../../wire/bytes.js';
-import type { AddResult } from '../../wire/txn-wire.js';
+import type { AddResult, TxnOp } from '../../wire/txn-wire.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
-import type { WorkDeps } from '../workers/worker.js';
+import type { WorkDeps, Worker } from '../workers/worker.js';
 
 /** A consumer's slot, and the attempt in it that ends. */
 interface Claim {
@@ -16,6 +16,15 @@ interface Claim {
   readonly slot: number;
   readonly takesNext: boolean;
   readonly ending?: { readonly token: number; readonly id: string; readonly isDone: boolean };
+}
+
+/** How a new job is checked against the jobs that the queue has. */
+interface Admission {
+  /** Whether the job's ID must be unique. */
+  readonly isUnique: boolean;
+  readonly rerun: boolean;
+  readonly maxDepth: number;
+  readonly maxGroupDepth: number;
 }
 
 export const BACK = 'ready/';
@@ -72,21 +81,43 @@ export class QueueStore {
   }
 
   /** Returns the operation that adds a new job. */
-  add(job: StoredJob, place: string, isUnique: boolean, maxDepth: number, kind: 'enqueue' | 'rerun'): Op<AddResult> {
+  add(job: StoredJob, place: string, { isUnique, rerun, maxDepth, maxGroupDepth }: Admission): Op<AddResult> {
+    const key = this.prefix;
     const fields = {
       value: encodeJob(job),
       place: bufferFrom(place),
       id: isUnique ? bufferFrom(job.id) : EMPTY,
       maxDepth,
     };
-    return new Op({ kind, key: this.prefix, fields }, undefined, (result) => this.#trace('added', result));
+    const wire: TxnOp =
+      job.groupId === undefined
+        ? { kind: rerun ? 'rerun' : 'enqueue', key, fields }
+        : { kind: 'groupEnqueue', key, fields: { ...fields, rerun, maxGroupDepth, leavesGroup: false } };
+    return new Op(wire, undefined, (result) => this.#trace('added', result));
   }
 
-  /** Returns the operation that stores a job again, or makes it a dead letter if it has an `error`. */
-  move(job: StoredJob, place: string): Op<unknown> {
+  /**
+   * Returns the operation that stores a job again, or makes it a dead letter if it has an `error`. It must directly follow
+   * the operation that removes the job. With `skipsDeadLetters`, a dead letter does not block its group.
+   */
+  move(job: StoredJob, place: string, skipsDeadLetters = false): Op<unknown> {
+    const key = this.prefix;
     const where = job.error === undefined ? place : `dead/${job.id}/`;
     const fields = { value: encodeJob(job), place: bufferFrom(where), id: EMPTY, maxDepth: 0 };
-    return new Op({ kind: 'enqueue', key: this.prefix, fields });
+    const leavesGroup = skipsDeadLetters && job.error !== undefined && job.groupId !== undefined;
+    if (!leavesGroup) return new Op({ kind: 'enqueue', key, fields });
+    return new Op({ kind: 'groupEnqueue', key, fields: { ...fields, rerun: false, maxGroupDepth: 0, leavesGroup } });
+  }
+
+  /** Returns the operation that fills free slots, after it has stored a `limit` or replaced the head of the group `advance`. */
+  dispatch({ limit, advance = '' }: { readonly limit?: number | undefined; readonly advance?: string }): Op<AddResult> {
+    return new Op({ kind: 'dispatch', key: this.prefix, fields: { limit, group: bufferFrom(advance) } });
+  }
+
+  /** Gives ready jobs to free slots until one of them or the queue's limit is exhausted. A `limit` of 0 removes the limit. */
+  async fillSlots(worker: Worker, limit?: number): Promise<void> {
+    const { results } = await worker.commit(this.deps.txn().then(this.dispatch({ limit })));
+    if (results[0]?.ok === false) await this.fillSlots(worker);
   }
 
   claim({ consumer, slot, takesNext, ending }: Claim, onApplied?: () => void): Op<AddResult> {

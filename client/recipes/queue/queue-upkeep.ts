@@ -1,8 +1,11 @@
-/** The duties of a queue's oldest consumer: it requeues the jobs of dead consumers, and delayed jobs that are due. */
+/** The duties of a queue's oldest consumer: it requeues the jobs of dead consumers and due jobs, and repairs groups. */
 import { decodeConsumer, decodeJob, type StoredJob } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
 import { cmp, type Condition, del } from '../../api/txn.js';
 import type { KeyValue } from '../../wire/key-value.js';
+import { repairGroups } from './group-repair.js';
+import type { ConsumerSettings } from './queue-attempt.js';
+import { isUnchanged } from './queue-jobs.js';
 import { BACK, FRONT, type QueueStore } from './queue-store.js';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.js';
 
@@ -18,9 +21,12 @@ const SLEEP_MS_MAX = 60_000;
 /** The longest wait for the other consumers after an outage. A shorter TTL replaces it. */
 const RETURN_MS_MAX = 10_000;
 
+type UpkeepSettings = Pick<ConsumerSettings<unknown>, 'globalConcurrency' | 'skipDeadLetters'>;
+
 export class QueueUpkeep {
   readonly #worker: Worker;
   readonly #store: QueueStore;
+  readonly #settings: UpkeepSettings;
   readonly #consumers: FollowedRange;
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
@@ -31,9 +37,16 @@ export class QueueUpkeep {
   #firstDelayed: string | undefined;
 
   /** `consumers` must have been opened after the worker wrote its own key under `consumers/`. */
-  constructor(worker: Worker, store: QueueStore, consumers: FollowedRange, lostInOutage: string | undefined) {
+  constructor(
+    worker: Worker,
+    store: QueueStore,
+    settings: UpkeepSettings,
+    consumers: FollowedRange,
+    lostInOutage: string | undefined,
+  ) {
     this.#worker = worker;
     this.#store = store;
+    this.#settings = settings;
     this.#consumers = consumers;
     const waitsUntil = worker.deps.clock.now() + Math.min(worker.lease.ttlMs, RETURN_MS_MAX);
     if (lostInOutage !== undefined) this.#outage = { ownKey: this.#consumerKey(lostInOutage), waitsUntil };
@@ -56,6 +69,7 @@ export class QueueUpkeep {
       }
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());
+      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#settings.skipDeadLetters));
     }
     const returnMs = (): number => (this.#outage?.waitsUntil ?? Infinity) - this.#worker.deps.clock.now();
     if (returnMs() <= 0) {
@@ -93,6 +107,8 @@ export class QueueUpkeep {
       const isMoved = await this.#move([[active, { ...job, losses, error }]], FRONT, cmp(consumer).absent());
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, error === undefined ? 'recovered' : 'dead');
     }
+    // A consumer that has left may have raised the limit, or lost a job to an operator, without filling the free slots.
+    if (this.#settings.globalConcurrency !== undefined) await this.#store.fillSlots(worker);
   }
 
   async #watchDelayed(): Promise<void> {
@@ -134,8 +150,11 @@ export class QueueUpkeep {
     place: string,
     ...conditions: Condition[]
   ): Promise<boolean> {
-    const areUnchanged = jobs.map(([kv]) => cmp(kv.keyBytes).modRevision.equals(kv.modRevision));
-    const ops = jobs.flatMap(([kv, job]) => [del(kv.keyBytes), this.#store.move(job, place)]);
+    const areUnchanged = jobs.map(([kv]) => isUnchanged(kv));
+    const ops = jobs.flatMap(([kv, job]) => [
+      del(kv.keyBytes),
+      this.#store.move(job, place, this.#settings.skipDeadLetters),
+    ]);
     return (
       await this.#worker.commit(
         this.#store.deps

@@ -1,21 +1,23 @@
+import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, QUEUE_LIMIT_MAX } from '#common/recipes/queue-groups.js';
 import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '#common/recipes/queue.js';
 import type { Lease } from '../../api/lease.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
-import { addition, cmp, del, get, type Op } from '../../api/txn.js';
+import type { Op } from '../../api/txn.js';
 import { anyValue, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.js';
 import { isRecord } from '../../core/argument-types.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
-import { checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
+import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
-import type { KeyValue } from '../../wire/key-value.js';
 import type { AddResult } from '../../wire/txn-wire.js';
-import type { Job } from './queue-attempt.js';
+import type { Job } from './job.js';
 import { QueueConsumer } from './queue-consumer.js';
+import { QueueJobs, type QueueStats } from './queue-jobs.js';
+import { type NewJob, QueueProducer } from './queue-producer.js';
 import { BACK, FRONT, QueueStore } from './queue-store.js';
 import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
@@ -30,13 +32,17 @@ export interface QueueOptions<Input, Output> {
   readonly codec?: Codec;
   /** `add` rejects with QUEUE_FULL if the queue has this many jobs, dead letters included. Default: 100,000. */
   readonly maxDepth?: number;
+  /** `add` rejects with QUEUE_FULL if the job's group has this many jobs, dead letters included. Default: 10,000. */
+  readonly maxGroupDepth?: number;
 }
 
 /** Options of {@link Queue.add}. */
 export interface JobOptions {
   /** The job is dropped while the queue has a job or dead letter with this ID. Default: a random ID. */
   readonly id?: string;
-  /** How many milliseconds the job waits before it joins the end of the queue. Default: 0. */
+  /** A group runs one job at a time, in the order of `add`, and groups take turns. 1 to 256 bytes. Default: none. */
+  readonly group?: string;
+  /** How many milliseconds the job waits before it joins the end of the queue or of its group. Default: 0. */
   readonly delay?: number;
   /**
    * If the queue has a job with this `id`, the new job runs after it instead of being dropped. Only the newest such job
@@ -49,6 +55,13 @@ export interface JobOptions {
 export interface ProcessOptions extends WorkerOptions {
   /** How many jobs this consumer runs at a time, up to 1,000. Default: 1. */
   readonly concurrency?: number;
+  /**
+   * How many jobs all consumers run at a time, up to 1,000. The value of the consumer that has started last applies, and
+   * a consumer without this option removes the limit. Default: no limit.
+   */
+  readonly globalConcurrency?: number;
+  /** Lets a group continue after a dead letter, which otherwise blocks it until it is retried or deleted. Default: false. */
+  readonly skipDeadLetters?: boolean;
   /** How often a job may throw before it becomes a dead letter. Default: 5. */
   readonly attempts?: number;
   /** The milliseconds before the first retry. Each further retry waits twice as long, up to an hour. Default: 1,000. */
@@ -65,19 +78,17 @@ export interface ProcessOptions extends WorkerOptions {
   readonly schemaTimeout?: number;
 }
 
-/** The numbers of a queue's jobs and consumers, all at one revision. */
-export interface QueueStats {
-  readonly ready: number;
-  /** Jobs that wait for their `delay`, or for a retry. */
-  readonly delayed: number;
-  readonly active: number;
-  readonly dead: number;
-  readonly consumers: number;
+/** Options of {@link Queue.stats}. */
+export interface QueueStatsOptions extends CallOptions {
+  /** Counts only the jobs of this group. Default: all jobs. */
+  readonly group?: string;
 }
 
 /** A job that has used up its attempts, or that matches the schema of no consumer. */
 export interface DeadLetter {
   readonly id: string;
+  /** Absent if the job has no group. */
+  readonly group?: string;
   readonly attempts: number;
   /** The message of the last error, cut to 500 characters. */
   readonly error: string;
@@ -85,10 +96,19 @@ export interface DeadLetter {
   readonly payload: Uint8Array;
 }
 
-const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = { value: true, codec: true, maxDepth: true };
-const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, delay: true, rerun: true };
+const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = {
+  value: true,
+  codec: true,
+  maxDepth: true,
+  maxGroupDepth: true,
+};
+const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, group: true, delay: true, rerun: true };
+const ADD_OPTIONS = { ...JOB_OPTIONS, ...CALL_OPTIONS };
+const STATS_OPTIONS: NamesOf<QueueStatsOptions> = { group: true, ...CALL_OPTIONS };
 const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   concurrency: true,
+  globalConcurrency: true,
+  skipDeadLetters: true,
   attempts: true,
   backoff: true,
   jobTimeout: true,
@@ -96,56 +116,61 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   ...WORKER_OPTIONS,
 };
 const DEPTH_MAX = 100_000;
+const GROUP_DEPTH_MAX = 10_000;
 const CONCURRENCY_MAX = 1_000;
 /** The longest `delay`: about ten years. */
 const DELAY_MS_MAX = 315_000_000_000;
 
-/** A work queue. Each job runs at least once, and jobs start in the order of their arrival. */
+/** A work queue. Each job runs at least once, and jobs start in the order of their arrival. A group keeps that order through failures. */
 export class Queue<Input, Output = Input> {
   static {
     describeTimeouts(
       this,
       'queue',
-      { add: 1, addOp: 1, stats: 0, retryDeadLetter: 1, deleteDeadLetter: 1, release: 1, cancel: 1 },
+      { add: 1, addOp: 1, stats: 0, retryDeadLetter: 1, deleteDeadLetter: 1, release: 1, cancel: 1, cancelGroup: 1 },
       (self) => self.#store.deps,
     );
   }
 
   readonly #store: QueueStore;
   readonly #values: TypedValues<Input, Output>;
-  readonly #maxDepth: number;
+  readonly #jobs: QueueJobs;
+  readonly #producer: QueueProducer;
+  readonly #limits: Readonly<Record<'maxDepth' | 'maxGroupDepth', number>>;
 
   /** @internal */
   constructor(deps: WorkDeps, name: string, options: QueueOptions<Input, Output>) {
     checkName('the name of a queue', name);
     checkOptions('client.queue', options, QUEUE_OPTIONS);
     checkSchema('value', options?.value);
-    const { value, codec, maxDepth = DEPTH_MAX } = options;
+    const { value, codec, maxDepth = DEPTH_MAX, maxGroupDepth = GROUP_DEPTH_MAX } = options;
     checkInteger('maxDepth', maxDepth, 1, UINT32_MAX);
+    checkInteger('maxGroupDepth', maxGroupDepth, 1, UINT32_MAX);
     if (!deps.isExactlyOnce()) throw unsupportedByEtcd('queues');
     this.#store = new QueueStore(deps, name);
     this.#values = new TypedValues(value, codec);
-    this.#maxDepth = maxDepth;
+    this.#jobs = new QueueJobs(this.#store);
+    this.#producer = new QueueProducer(deps);
+    this.#limits = { maxDepth, maxGroupDepth };
   }
 
   /**
    * Adds a job, and returns its ID. `added` is false if the job was dropped because of a duplicate `id`.
    *
-   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE above 256 KiB.
+   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE above 256 KiB. With a `group`, UNSUPPORTED while a member or
+   * one of the queue's consumers runs a release before 0.11.0.
    */
   async add(
     job: Input,
     options: JobOptions & CallOptions = {},
   ): Promise<{ readonly id: string; readonly added: boolean }> {
-    checkOptions('queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS });
+    checkOptions('queue.add', options, ADD_OPTIONS);
     const { deps } = this.#store;
     const { signal, timeout = deps.timeoutMs } = options;
     const refusal = deps.admission.refusal({ signal, timeout }, 'write');
     if (refusal !== undefined) return refusal;
     const left = timeLeft(deps.clock, { signal, timeout });
-    const { id, op } = await this.#prepare(job, options, left());
-    const result = await deps.txn().then(op).commit(left());
-    return { id, added: result.ok && result.results[0].ok };
+    return this.#producer.add(this.#prepare(job, options, left()), options.group, left);
   }
 
   /**
@@ -158,7 +183,7 @@ export class Queue<Input, Output = Input> {
    * ```
    */
   async addOp(job: Input, options: JobOptions & CallOptions = {}): Promise<Op<AddResult>> {
-    checkOptions('queue.addOp', options, { ...JOB_OPTIONS, ...CALL_OPTIONS });
+    checkOptions('queue.addOp', options, ADD_OPTIONS);
     return (await this.#prepare(job, options, { signal: options.signal, timeout: options.timeout })).op;
   }
 
@@ -176,6 +201,8 @@ export class Queue<Input, Output = Input> {
     checkOptions('queue.process', options, PROCESS_OPTIONS);
     const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = POLICIES.job.stopTimeout } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
+    const { globalConcurrency, skipDeadLetters = false } = options;
+    if (globalConcurrency !== undefined) checkInteger('globalConcurrency', globalConcurrency, 1, QUEUE_LIMIT_MAX);
     checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
     const { jobTimeout = Infinity, progressTimeout, schemaTimeout = 0 } = options;
@@ -184,32 +211,42 @@ export class Queue<Input, Output = Input> {
     const store = this.#store;
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
     const limits = { jobTimeout, progressTimeout, stopTimeout: options.stopTimeout };
-    const settings = { concurrency, attempts, backoff, stopTimeout, limits, schemaTimeout, decode, run };
+    const settings = {
+      concurrency,
+      globalConcurrency,
+      skipDeadLetters,
+      attempts,
+      backoff,
+      stopTimeout,
+      limits,
+      schemaTimeout,
+      decode,
+      run,
+    };
     const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
     let firstLease: string | undefined;
     let lastLease: Lease | undefined;
+    let limitStoredIn: { readonly clusterId: unknown } | undefined;
     await runWorker(store.deps, spec, (worker) => {
       // A client from `createClient` can start a consumer before it detects etcd.
       if (!store.deps.isExactlyOnce()) throw unsupportedByEtcd('queues');
       firstLease ??= worker.lease.id;
       const lostInOutage = lastLease?.wasLostInOutage === true ? lastLease.id : undefined;
       lastLease = worker.lease;
-      return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run(lostInOutage);
+      // A restored cluster has the limit of its backup.
+      const { clusterId } = store.deps.history;
+      const hasStoredLimit = limitStoredIn !== undefined && limitStoredIn.clusterId === clusterId;
+      const onLimitStored = hasStoredLimit ? undefined : (): void => void (limitStoredIn = { clusterId });
+      return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run({ lostInOutage, onLimitStored });
     });
   }
 
-  /** Counts the jobs in each state, and the consumers. */
-  async stats(options: CallOptions = {}): Promise<QueueStats> {
-    checkOptions('queue.stats', options, CALL_OPTIONS);
-    const { deps, keys } = this.#store;
-    const count = (prefix: string): Op<{ readonly count: number }> => get({ prefix }, { countOnly: true });
-    const parts = [keys.ready, keys.delayed, keys.active, keys.dead, keys.consumers].map(count);
-    const { results } = await deps
-      .txn()
-      .then(...parts)
-      .commit(options);
-    const [ready = 0, delayed = 0, active = 0, dead = 0, consumers = 0] = results.map((result) => result.count);
-    return { ready, delayed, active, dead, consumers };
+  /** Counts the jobs of the queue or of one `group` in each state, and the consumers. */
+  async stats(options: QueueStatsOptions = {}): Promise<QueueStats> {
+    checkOptions('queue.stats', options, STATS_OPTIONS);
+    const { group, signal, timeout } = options;
+    const reading = { signal, timeout };
+    return group === undefined ? this.#jobs.stats(reading) : this.#jobs.groupStats(checkedGroupId(group), reading);
   }
 
   /** Iterates over the dead letters, in the order of their IDs. */
@@ -218,25 +255,32 @@ export class Queue<Input, Output = Input> {
     const { signal, timeout } = options;
     const prefix = this.#store.keys.dead;
     for await (const kv of this.#store.deps.kv.scan({ prefix }, { signal, timeout })) {
-      const { failures, losses, error = '', payload } = decodeJob(kv);
+      const { groupId, failures, losses, error = '', payload } = decodeJob(kv);
       const [id = ''] = kv.key.slice(prefix.length).split('/');
-      yield { id, attempts: failures + losses, error, payload };
+      yield {
+        id,
+        ...(groupId !== undefined && { group: groupOfId(groupId) }),
+        attempts: failures + losses,
+        error,
+        payload,
+      };
     }
   }
 
-  /** Puts a dead letter at the end of the queue, with all its attempts restored. Returns false if there is none. */
+  /**
+   * Puts a dead letter at the end of the queue, with all its attempts restored. If it has blocked its group, it runs
+   * before the group's other jobs. Returns false if there is no such dead letter.
+   */
   async retryDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
-    const store = this.#store;
     checkOptions('queue.retryDeadLetter', options, CALL_OPTIONS);
-    return this.#replaceDeadLetter(id, options, ({ payload }) => [
-      store.move({ id, failures: 0, losses: 0, payload }, BACK),
-    ]);
+    const restore = ({ groupId, payload }: StoredJob): StoredJob => ({ id, groupId, failures: 0, losses: 0, payload });
+    return this.#jobs.requeue({ id, state: 'dead' }, BACK, restore, options);
   }
 
-  /** Deletes a dead letter, which frees its ID. Returns false if there is none. */
+  /** Deletes a dead letter, which frees its ID and unblocks its group. Returns false if there is none. */
   async deleteDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.deleteDeadLetter', options, CALL_OPTIONS);
-    return this.#replaceDeadLetter(id, options, () => this.#forget(id));
+    return this.#jobs.delete({ id, state: 'dead' }, options);
   }
 
   /**
@@ -244,9 +288,8 @@ export class Queue<Input, Output = Input> {
    * `job.signal` aborts, and it does not count. Returns false if no consumer has the job.
    */
   async release(id: string, options: CallOptions = {}): Promise<boolean> {
-    const store = this.#store;
     checkOptions('queue.release', options, CALL_OPTIONS);
-    return this.#replaceJob(id, store.keys.active, options, (job) => [store.move(job, FRONT)]);
+    return this.#jobs.requeue({ id, state: 'active' }, FRONT, (job) => job, options);
   }
 
   /**
@@ -255,86 +298,43 @@ export class Queue<Input, Output = Input> {
    */
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.cancel', options, CALL_OPTIONS);
-    return this.#replaceJob(id, this.#store.prefix, options, () => this.#forget(id));
+    return this.#jobs.delete({ id }, options);
   }
 
-  #forget(id: string): readonly Op<unknown>[] {
-    const { keys } = this.#store;
-    return [del(`${keys.ids}${id}`), addition(keys.depth, -1, { min: 0 }, true)];
+  /**
+   * Deletes all jobs of a group as `cancel` does, and returns their number. It is not atomic: jobs can run or be added
+   * meanwhile, and after a timeout, a second call deletes the rest.
+   */
+  async cancelGroup(group: string, options: CallOptions = {}): Promise<number> {
+    checkOptions('queue.cancelGroup', options, CALL_OPTIONS);
+    return this.#jobs.deleteGroup(checkedGroupId(group), options);
   }
 
-  /** Searches again if the job moves between the search and the write. */
-  async #replaceJob(
-    id: string,
-    prefix: string,
-    options: CallOptions,
-    opsOf: (job: StoredJob) => readonly Op<unknown>[],
-  ): Promise<boolean> {
-    checkName('the ID of a job', id);
-    const { deps } = this.#store;
-    const left = timeLeft(deps.clock, { signal: options.signal, timeout: options.timeout ?? deps.timeoutMs });
-    for (;;) {
-      const kv = await this.#findJob(id, prefix, left());
-      if (kv === undefined) return false;
-      if (await this.#replace(kv, opsOf(decodeJob(kv)), left())) return true;
-    }
-  }
-
-  async #findJob(id: string, prefix: string, options: CallOptions): Promise<KeyValue | undefined> {
-    const { deps, keys } = this.#store;
-    const places = [keys.active, keys.dead, keys.delayed, keys.ready];
-    for await (const kv of deps.kv.scan({ prefix }, options))
-      if (places.some((place) => kv.key.startsWith(place)) && decodeJob(kv).id === id) return kv;
-    return undefined;
-  }
-
-  async #replace(kv: KeyValue, ops: readonly Op<unknown>[], options: CallOptions): Promise<boolean> {
-    const unchanged = this.#store.deps.txn().if(cmp(kv.keyBytes).modRevision.equals(kv.modRevision));
-    return (await unchanged.then(del(kv.keyBytes), ...ops).commit(options)).ok;
-  }
-
-  async #replaceDeadLetter(
-    id: string,
-    options: CallOptions,
-    opsOf: (job: StoredJob) => readonly Op<unknown>[],
-  ): Promise<boolean> {
-    checkName('the ID of a job', id);
-    const { deps, keys } = this.#store;
-    const left = timeLeft(deps.clock, { signal: options.signal, timeout: options.timeout ?? deps.timeoutMs });
-    const [kv] = (await deps.kv.list({ prefix: `${keys.dead}${id}/` }, { ...left(), limit: 1 })).entries;
-    return kv !== undefined && this.#replace(kv, opsOf(decodeJob(kv)), left());
-  }
-
-  async #prepare(
-    job: Input,
-    options: JobOptions,
-    reading: CallOptions,
-  ): Promise<{ readonly id: string; readonly op: Op<AddResult> }> {
+  async #prepare(job: Input, options: JobOptions, reading: CallOptions): Promise<NewJob> {
     const store = this.#store;
     const { id = randomId(store.deps.random, 3), delay = 0, rerun = false } = options;
     if (options.id !== undefined) checkName('the ID of a job', id);
+    const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
     if (rerun && (options.id === undefined || delay > 0))
       throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
     const payload = bufferFrom(await this.#values.encode(job));
-    if (payload.length > PAYLOAD_BYTES_MAX) {
-      const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
+    const bytes = payload.length + (groupId?.length ?? 0);
+    if (bytes > PAYLOAD_BYTES_MAX) {
+      const detail = `the job has ${bytes} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
       throw new QuorateError('REQUEST_TOO_LARGE', { detail });
     }
     if (delay > 0 && !store.hasFreshTime)
       await withRetries(store.deps, { ...reading, timeout: reading.timeout ?? store.deps.timeoutMs }, store.fetchTime);
-    const stored = { id, failures: 0, losses: 0, payload };
-    return {
-      id,
-      op: store.add(
-        stored,
-        store.placeAfter(delay),
-        options.id !== undefined,
-        this.#maxDepth,
-        rerun ? 'rerun' : 'enqueue',
-      ),
-    };
+    const stored = { id, groupId, failures: 0, losses: 0, payload };
+    const admission = { ...this.#limits, isUnique: options.id !== undefined, rerun };
+    return { id, bytes, op: store.add(stored, store.placeAfter(delay), admission) };
   }
+}
+
+function checkedGroupId(group: unknown): string {
+  if (isGroup(group)) return groupIdOf(group);
+  throw invalid(`the group of a job must be a text of 1 to ${GROUP_BYTES_MAX} bytes`, group);
 }
 
 /**

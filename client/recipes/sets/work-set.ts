@@ -1,12 +1,9 @@
 /** Runs one callback for each key under a prefix. The workers of `../sets` share the keys. */
-import { isUtf8 } from 'node:buffer';
-import { withDigest } from '#common/platform/item-id.js';
 import { keyOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { FENCE_NAME_BYTES_MAX } from '../../core/holder.js';
 import { checkInteger, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
@@ -15,6 +12,7 @@ import { MIRROR_LIMITS } from '../data/mirror.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { checkName, WORKER_OPTIONS, type WorkDeps, type WorkerOptions } from '../workers/worker.js';
 import type { Assignment } from '../workers/assignment.js';
+import { fenceNameOf } from '../workers/fence-name.js';
 import type { SetSpec } from './engine/item-source.js';
 import { WORK_SET_POLICY } from './engine/set-policy.js';
 import { runSetWorker } from './engine/set-worker.js';
@@ -126,7 +124,7 @@ export class WorkSet<Value> {
       const fields = {
         key: kv.key.slice(prefix.length),
         value: await decodeItem(settings, kv),
-        name: this.#fenceName(id),
+        name: fenceNameOf(this.#deps, workSetPrefix(this.#settings.name) + id),
       };
       const item = Object.assign(assignment, fields);
       return () => body(item);
@@ -171,13 +169,6 @@ export class WorkSet<Value> {
   async list(options: CallOptions = {}): Promise<readonly ItemStatus[]> {
     checkOptions('workSet.list', options, CALL_OPTIONS);
     return readStatuses(this.#deps, this.#settings, options);
-  }
-
-  #fenceName(id: string): string {
-    const { namespace = Buffer.alloc(0) } = this.#deps.requests;
-    const bytes = Buffer.concat([namespace, Buffer.from(workSetPrefix(this.#settings.name) + id)]);
-    const isUsable = bytes.length <= FENCE_NAME_BYTES_MAX && isUtf8(bytes) && !bytes.includes(0);
-    return isUsable ? bytes.toString() : withDigest(bytes.toString().replaceAll('\0', ''), bytes, FENCE_NAME_BYTES_MAX);
   }
 }
 

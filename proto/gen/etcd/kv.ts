@@ -211,6 +211,15 @@ export interface RequestOp {
     | //
     /** Quorate extension: like request_enqueue, but a job with the ID of an unfinished job runs after that job. */
     { $case: "requestRerun"; value: EnqueueRequest }
+    | //
+    /** Quorate extension: like request_enqueue, for a job of a group. Needs feature level 10. */
+    { $case: "requestGroupEnqueue"; value: GroupEnqueueRequest }
+    | //
+    /**
+     * Quorate extension: gives waiting jobs of a work queue to free slots. Its response is an AddResponse with the depth
+     * of the queue, in which `applied` is false if further jobs may be left. Needs feature level 10.
+     */
+    { $case: "requestDispatch"; value: DispatchRequest }
     | undefined;
 }
 
@@ -292,6 +301,38 @@ export interface EnqueueRequest {
   id: Buffer;
   /** A new job fails the transaction if the queue has this many jobs. 0 moves a job that the queue already counts. */
   maxDepth: number;
+}
+
+/** Quorate extension: an EnqueueRequest for a job whose value starts with its group. */
+export interface GroupEnqueueRequest {
+  /** As in EnqueueRequest. */
+  prefix: Buffer;
+  /** As in EnqueueRequest. */
+  value: Buffer;
+  /** As in EnqueueRequest. */
+  place: Buffer;
+  /** As in EnqueueRequest. */
+  id: Buffer;
+  /** As in EnqueueRequest. */
+  maxDepth: number;
+  /** Keeps a job with the ID of an unfinished job, to run after that job. */
+  rerun: boolean;
+  /** A new job fails the transaction if its group has this many jobs. 0 for a job that the queue already counts. */
+  maxGroupDepth: number;
+  /** The job, which is the head of its group, gives up that place, so that the group continues. */
+  leavesGroup: boolean;
+}
+
+/** Quorate extension: changes the limit of a work queue or advances a group, and then fills free slots. */
+export interface DispatchRequest {
+  /** The prefix of all keys of the queue. Never empty. */
+  prefix: Buffer;
+  /** The new limit of the jobs in all slots together. 0 removes the limit. Absent to keep it. */
+  limit?:
+    | number
+    | undefined;
+  /** If not empty, the percent-encoded group whose next job becomes its head. */
+  group: Buffer;
 }
 
 /** Quorate extension: ends the attempt in a consumer's slot, and gives the slot the oldest job or marks it as free. */
@@ -1268,6 +1309,12 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestRerun":
         EnqueueRequest.encode(message.request.value, writer.uint32(8050).fork()).join();
         break;
+      case "requestGroupEnqueue":
+        GroupEnqueueRequest.encode(message.request.value, writer.uint32(8058).fork()).join();
+        break;
+      case "requestDispatch":
+        DispatchRequest.encode(message.request.value, writer.uint32(8066).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1376,6 +1423,25 @@ export const RequestOp: MessageFns<RequestOp> = {
             message.request = { $case: "requestRerun", value: EnqueueRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 1007: {
+            if (tag !== 8058) {
+              break;
+            }
+
+            message.request = {
+              $case: "requestGroupEnqueue",
+              value: GroupEnqueueRequest.decode(reader, reader.uint32()),
+            };
+            continue;
+          }
+          case 1008: {
+            if (tag !== 8066) {
+              break;
+            }
+
+            message.request = { $case: "requestDispatch", value: DispatchRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1460,6 +1526,21 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestRerun": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "requestRerun", value: EnqueueRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "requestGroupEnqueue": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = {
+            $case: "requestGroupEnqueue",
+            value: GroupEnqueueRequest.fromPartial(object.request.value),
+          };
+        }
+        break;
+      }
+      case "requestDispatch": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "requestDispatch", value: DispatchRequest.fromPartial(object.request.value) };
         }
         break;
       }
@@ -1999,6 +2080,233 @@ export const EnqueueRequest: MessageFns<EnqueueRequest> = {
     message.place = object.place ?? Buffer.alloc(0);
     message.id = object.id ?? Buffer.alloc(0);
     message.maxDepth = object.maxDepth ?? 0;
+    return message;
+  },
+};
+
+function createBaseGroupEnqueueRequest(): GroupEnqueueRequest {
+  return {
+    prefix: Buffer.alloc(0),
+    value: Buffer.alloc(0),
+    place: Buffer.alloc(0),
+    id: Buffer.alloc(0),
+    maxDepth: 0,
+    rerun: false,
+    maxGroupDepth: 0,
+    leavesGroup: false,
+  };
+}
+
+export const GroupEnqueueRequest: MessageFns<GroupEnqueueRequest> = {
+  encode(message: GroupEnqueueRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.place.length !== 0) {
+      writer.uint32(26).bytes(message.place);
+    }
+    if (message.id.length !== 0) {
+      writer.uint32(34).bytes(message.id);
+    }
+    if (message.maxDepth !== 0) {
+      writer.uint32(40).uint32(message.maxDepth);
+    }
+    if (message.rerun !== false) {
+      writer.uint32(48).bool(message.rerun);
+    }
+    if (message.maxGroupDepth !== 0) {
+      writer.uint32(56).uint32(message.maxGroupDepth);
+    }
+    if (message.leavesGroup !== false) {
+      writer.uint32(64).bool(message.leavesGroup);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GroupEnqueueRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGroupEnqueueRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.place = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.id = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.maxDepth = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.rerun = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.maxGroupDepth = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.leavesGroup = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GroupEnqueueRequest>): GroupEnqueueRequest {
+    return GroupEnqueueRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GroupEnqueueRequest>): GroupEnqueueRequest {
+    const message = createBaseGroupEnqueueRequest();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.value = object.value ?? Buffer.alloc(0);
+    message.place = object.place ?? Buffer.alloc(0);
+    message.id = object.id ?? Buffer.alloc(0);
+    message.maxDepth = object.maxDepth ?? 0;
+    message.rerun = object.rerun ?? false;
+    message.maxGroupDepth = object.maxGroupDepth ?? 0;
+    message.leavesGroup = object.leavesGroup ?? false;
+    return message;
+  },
+};
+
+function createBaseDispatchRequest(): DispatchRequest {
+  return { prefix: Buffer.alloc(0), limit: undefined, group: Buffer.alloc(0) };
+}
+
+export const DispatchRequest: MessageFns<DispatchRequest> = {
+  encode(message: DispatchRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.limit !== undefined) {
+      writer.uint32(16).uint32(message.limit);
+    }
+    if (message.group.length !== 0) {
+      writer.uint32(26).bytes(message.group);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DispatchRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDispatchRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.group = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DispatchRequest>): DispatchRequest {
+    return DispatchRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DispatchRequest>): DispatchRequest {
+    const message = createBaseDispatchRequest();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.limit = object.limit ?? undefined;
+    message.group = object.group ?? Buffer.alloc(0);
     return message;
   },
 };

@@ -16,6 +16,7 @@ import {
   appendFromWire,
   claimFromWire,
   deleteFromWire,
+  dispatchFromWire,
   enqueueFromWire,
   putFromWire,
   releaseFromWire,
@@ -78,8 +79,13 @@ function opToWire(op: TxnOp): wire.TxnOp {
         place: bytesFrom(op.place),
         id: bytesFrom(op.id),
       };
-      return { op: { $case: 'enqueue', value: { ...texts, maxDepth: op.maxDepth, rerun: op.isRerun === true } } };
+      const { maxDepth, isRerun: rerun = false, maxGroupDepth = 0, leavesGroup = false } = op;
+      return { op: { $case: 'enqueue', value: { ...texts, maxDepth, rerun, maxGroupDepth, leavesGroup } } };
     }
+    case 'dispatch':
+      return {
+        op: { $case: 'dispatch', value: { prefix: bytesFrom(op.key), limit: op.limit, group: bytesFrom(op.group) } },
+      };
     case 'claim': {
       const { slot, lease, token, isDone: done } = op;
       const texts = { prefix: bytesFrom(op.key), consumer: bytesFrom(op.consumer), id: bytesFrom(op.id) };
@@ -112,6 +118,8 @@ function opFromWire({ op }: wire.TxnOp): TxnOp {
       return enqueueFromWire(op.value);
     case 'claim':
       return claimFromWire(op.value);
+    case 'dispatch':
+      return dispatchFromWire(op.value);
     case 'release':
       return releaseFromWire(op.value);
     case undefined:

@@ -39,6 +39,7 @@ import {
   appendFromWire,
   claimFromWire,
   deleteFromWire,
+  dispatchFromWire,
   enqueueFromWire,
   putFromWire,
   releaseFromWire,
@@ -146,11 +147,14 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
     case 'requestAppend':
       return appendFromWire(request.value);
     case 'requestEnqueue':
+    case 'requestGroupEnqueue':
       return enqueueFromWire(request.value);
     case 'requestRerun':
       return enqueueFromWire({ ...request.value, rerun: true });
     case 'requestClaim':
       return claimFromWire(request.value);
+    case 'requestDispatch':
+      return dispatchFromWire(request.value);
     case 'requestRelease':
       return releaseFromWire(request.value);
     case undefined:

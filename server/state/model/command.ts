@@ -88,6 +88,7 @@ export type TxnOp =
   | AppendOp
   | EnqueueOp
   | ClaimOp
+  | DispatchOp
   | ReleaseOp;
 
 /** A transaction operation other than a nested transaction. state/txn/op-kinds.ts defines the behavior of each. */
@@ -127,6 +128,19 @@ export interface EnqueueOp {
   readonly maxDepth: number;
   /** Keeps a job with the ID of an unfinished job, to run after that job. */
   readonly isRerun?: boolean;
+  /** Set for a new job of a group. */
+  readonly maxGroupDepth?: number;
+  /** The job gives up its place at the head of its group. */
+  readonly leavesGroup?: boolean;
+}
+
+/** Changes a queue's limit or advances a group, and fills free slots. See DispatchRequest in proto/etcd/kv.proto. */
+export interface DispatchOp {
+  readonly kind: 'dispatch';
+  /** The prefix of the queue. */
+  readonly key: ByteString;
+  readonly limit: number | undefined;
+  readonly group: ByteString;
 }
 
 /** Ends the attempt in a consumer's slot, and takes the next job. See ClaimRequest in proto/etcd/kv.proto. */

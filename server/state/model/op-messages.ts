@@ -3,10 +3,20 @@
  * A number that is not a safe integer stays unsafe, so that the operation is rejected.
  */
 import { byteStringFrom } from '../../lib/bytes.js';
-import type { AddOp, AppendOp, ClaimOp, DeleteRangeCommand, EnqueueOp, PutCommand, ReleaseOp } from './command.js';
+import type {
+  AddOp,
+  AppendOp,
+  ClaimOp,
+  DeleteRangeCommand,
+  DispatchOp,
+  EnqueueOp,
+  PutCommand,
+  ReleaseOp,
+} from './command.js';
 
 type Message<Bytes extends string, Others> = Readonly<Record<Bytes, Uint8Array> & Others>;
 type Bounds = { min?: bigint | undefined; max?: bigint | undefined };
+type EnqueueExtras = { rerun: boolean; maxGroupDepth: number; leavesGroup: boolean };
 type DeleteMessage = Message<'key' | 'rangeEnd', { prevKv: boolean }>;
 
 export function putFromWire(put: Message<'key' | 'value', Omit<PutCommand, 'kind' | 'key' | 'value'>>): PutCommand {
@@ -32,9 +42,9 @@ export function appendFromWire({ prefix, value, lease }: Message<'prefix' | 'val
 }
 
 export function enqueueFromWire(
-  message: Message<'prefix' | 'value' | 'place' | 'id', { maxDepth: number; rerun?: boolean }>,
+  message: Message<'prefix' | 'value' | 'place' | 'id', { maxDepth: number } & Partial<EnqueueExtras>>,
 ): EnqueueOp {
-  const { prefix, value, place, id, maxDepth } = message;
+  const { prefix, value, place, id, maxDepth, maxGroupDepth = 0 } = message;
   return {
     kind: 'enqueue',
     key: byteStringFrom(prefix),
@@ -43,7 +53,17 @@ export function enqueueFromWire(
     id: byteStringFrom(id),
     maxDepth,
     ...(message.rerun === true && { isRerun: true }),
+    ...(maxGroupDepth > 0 && { maxGroupDepth }),
+    ...(message.leavesGroup === true && { leavesGroup: true }),
   };
+}
+
+export function dispatchFromWire({
+  prefix,
+  limit,
+  group,
+}: Message<'prefix' | 'group', { limit?: number | undefined }>): DispatchOp {
+  return { kind: 'dispatch', key: byteStringFrom(prefix), limit, group: byteStringFrom(group) };
 }
 
 export function claimFromWire(

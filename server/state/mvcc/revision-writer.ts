@@ -77,6 +77,17 @@ export class RevisionWriter {
     return { main: this.#begin + 1, sub: this.#events.length };
   }
 
+  /** The last version of the key that the previous write has deleted, if that write was a deletion. */
+  get lastDeleted(): KeyValue | undefined {
+    const event = this.#events.at(-1);
+    return event?.type === 'delete' ? event.prevKv : undefined;
+  }
+
+  /** Counts the existing keys of a range, including the writes made so far. */
+  count(range: KeyRange): number {
+    return this.#store.countLive(range);
+  }
+
   /** Returns the current version of a key, including the writes made so far. */
   live(key: ByteString): KeyValue | undefined {
     return this.#store.live(key);

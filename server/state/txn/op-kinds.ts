@@ -8,7 +8,7 @@ import { APPEND } from './append.js';
 import { DELETE_RANGE, PUT, RANGE } from './etcd-ops.js';
 import { FENCE } from './fence.js';
 import type { OpKind } from './op-kind.js';
-import { CLAIM, ENQUEUE } from './queue.js';
+import { CLAIM, DISPATCH, ENQUEUE } from './queue.js';
 import { RELEASE } from './release.js';
 
 const OP_KINDS: { readonly [Op in PlainOp as Op['kind']]: OpKind<Op> } = {
@@ -20,6 +20,7 @@ const OP_KINDS: { readonly [Op in PlainOp as Op['kind']]: OpKind<Op> } = {
   append: APPEND,
   enqueue: ENQUEUE,
   claim: CLAIM,
+  dispatch: DISPATCH,
   release: RELEASE,
 };
 

@@ -1,46 +1,46 @@
 /**
- * The two operations of a work queue (adr/0035). A queue is a set of ordinary keys under one prefix:
- *
- *   ready/POSITION            a job that waits for a consumer
- *   idle/SLOT/CONSUMER        a consumer's free slot, on its lease. The value is CONSUMER/SLOT
- *   active/CONSUMER/SLOT      a job that a consumer runs. Its modRevision is the fencing token of the attempt
- *   ids/ID, depth             the IDs and the number of the unfinished jobs. The value of an ID is empty, or its rerun:
- *                             the job that takes over the ID when the current job completes or dies
- *
- * `enqueue` gives a job to a free slot, and `claim` gives a slot the oldest job, so jobs and free slots never wait at the
- * same time. Clients can write any of these keys, so both operations must accept every state.
+ * The operations of a work queue, whose keys queue-writer.ts describes. `enqueue` gives a job to a free slot, `claim`
+ * gives a slot the oldest job, and `dispatch` continues after a change of the limit or the removal of a job.
  */
+import { GROUP_CONSUMER_START, groupOfId, isGroupId, withGroupId } from '#common/recipes/queue-groups.js';
 import { SLOT_DIGITS } from '#common/recipes/queue.js';
 import { countLeading } from '../../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import type { ClaimOp, EnqueueOp, PlainOp } from '../model/command.js';
+import type { ClaimOp, DispatchOp, EnqueueOp, PlainOp } from '../model/command.js';
 import { prefixKeyRange } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { KeyValue, TxnOpResult } from '../model/result.js';
 import type { RevisionWriter } from '../mvcc/revision-writer.js';
+import type { Store } from '../mvcc/store.js';
 import type { WriteSize } from '../mvcc/write-size.js';
-import { checkPositionFree, formatPosition } from './append.js';
-import { checkKey, checkLease, type OpKind } from './op-kind.js';
+import { checkPositionFree } from './append.js';
+import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.js';
+import {
+  countIn,
+  GROUP_LEVEL,
+  groupOf,
+  JOB_BYTES_MAX,
+  NAME_BYTES_MAX,
+  type QueueView,
+  QueueWriter,
+  READY,
+  RERUN_LEVEL,
+  WRITE_BYTES_MAX,
+} from './queue-writer.js';
 
-/** The largest job. A claim copies a job, so this bounds what a small request can write. */
-export const JOB_BYTES_MAX = 260 * 1024;
-/** The longest job ID, consumer name or `place`. */
-const NAME_BYTES_MAX = 512;
 const SLOT_MAX = 10 ** SLOT_DIGITS - 1;
-/** An upper bound of the writes of one operation, and of each write's size without the prefix and the job. */
+/** An upper bound of the writes that move one job. */
 const WRITES_MAX = 4;
-const WRITE_BYTES_MAX = 2 * NAME_BYTES_MAX;
-/** The most keys that an operation inspects to find a job or a free slot. Only keys written by hand are skipped. */
-const INSPECTED_KEYS_MAX = 64;
-const READY = 'ready/';
+/** The most jobs that one `dispatch` gives to free slots. */
+const DISPATCHED_JOBS_MAX = 32;
+/** The most consumers whose records a new job with a group inspects. A later one gets no such job either. */
+const INSPECTED_CONSUMERS_MAX = 256;
 const DEAD_PLACE = /^dead\/([^/]+)\/$/;
-export const RERUN_LEVEL = 6;
-const DEPTH = /^\d{1,15}$/;
 
 const COMMON = {
   level: 5,
   putsKey: false,
-  range: ({ key }: EnqueueOp | ClaimOp) => prefixKeyRange(key),
+  range: ({ key }: EnqueueOp | ClaimOp | DispatchOp) => prefixKeyRange(key),
   rights: () => 'readWrite' as const,
 };
 
@@ -53,29 +53,31 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
     checkLength('job ID', id, NAME_BYTES_MAX) ??
     checkLength('place', place, NAME_BYTES_MAX),
   validate(op, view) {
-    const taken = checkPositionFree(view.store, op.key + op.place);
-    if (taken !== undefined || op.maxDepth === 0 || isDuplicate(view, op)) return taken;
+    const refusal = checkPositionFree(view.store, op.key + op.place) ?? checkConsumers(op, view.store);
+    if (refusal !== undefined || op.maxDepth === 0 || isDuplicate(view, op)) return refusal;
     const depth = depthOf(view, op.key) + view.countRepeats(op.key);
-    return depth < op.maxDepth ? undefined : refuse('QUEUE_FULL', `${depth} jobs, and the limit is ${op.maxDepth}`);
+    if (depth >= op.maxDepth) return refuse('QUEUE_FULL', `${depth} jobs, and the limit is ${op.maxDepth}`);
+    return checkGroupDepth(op, view, depth);
   },
   measure: (op, size, store) =>
     measure(op.key, op.value.length, size) ??
     // A later operation of the same transaction can copy a new rerun.
-    measureRerun(op.key, op.isRerun === true ? op.value : rerunOf(store, op.key, dyingIdOf(op)), size),
+    measureRerun(op.key, op.isRerun === true ? op.value : rerunOf(store, op.key, dyingIdOf(op)), size) ??
+    (groupOf(store, op.value) === undefined ? undefined : measure(op.key, 0, size)) ??
+    // The next job of a group moves up, and another job can get a slot.
+    ((op.maxDepth === 0 || op.isRerun === true) && isRestricted(store, op.key)
+      ? measureJobs(op.key, 2, size)
+      : undefined),
   execute(op, writer) {
     const { key: prefix, value, id, place } = op;
-    if (op.maxDepth > 0) {
-      if (isDuplicate(writer, op)) {
-        if (op.isRerun === true) addRerun(writer, op);
-        return depthResult(writer, prefix, op.isRerun === true);
-      }
+    const queue = new QueueWriter(writer, prefix);
+    if (op.maxDepth === 0) move(queue, writer, op);
+    else if (!isDuplicate(writer, op)) {
       if (id !== '') writer.set(`${prefix}ids/${id}`, '', 0n);
       writer.set(`${prefix}depth`, String(depthOf(writer, prefix) + 1), 0n);
-    }
-    const dyingId = dyingIdOf(op);
-    const rerun = rerunOf(writer, prefix, dyingId);
-    if (rerun === undefined) dispatch(writer, prefix, place, value);
-    else startRerun(writer, prefix, dyingId, rerun);
+      queue.join(place, value);
+    } else if (op.isRerun === true) addRerun(queue, writer, op);
+    else return depthResult(writer, prefix, false);
     return depthResult(writer, prefix, true);
   },
 };
@@ -99,45 +101,119 @@ export const CLAIM: OpKind<ClaimOp> = {
     return isCurrent ? undefined : refuse('FENCED', `the attempt with token ${op.token} has ended`);
   },
   measure: (op, size, store) =>
-    measure(op.key, JOB_BYTES_MAX, size) ??
+    // With groups, a claim also moves the next job of a group up.
+    measureJobs(op.key, store.level < GROUP_LEVEL ? 1 : 2, size) ??
     measureRerun(op.key, rerunOf(store, op.key, op.id), size) ??
     size.attach(slotKeys(op).idle, op.lease),
   execute(op, writer) {
     const { key: prefix, lease } = op;
     const { name, active, idle } = slotKeys(op);
+    const ending = writer.live(active);
     // The slot is in use already, or an earlier operation of the transaction has ended the attempt.
-    if ((writer.live(active)?.modRevision ?? 0) !== op.token) return depthResult(writer, prefix, false);
-    const completes = op.token > 0 && op.isDone;
-    const rerun = completes ? rerunOf(writer, prefix, op.id) : undefined;
-    if (completes && rerun === undefined) {
+    if ((ending?.modRevision ?? 0) !== op.token) return depthResult(writer, prefix, false);
+    const queue = new QueueWriter(writer, prefix);
+    const completed = op.isDone ? ending : undefined;
+    const rerun = completed && rerunOf(writer, prefix, op.id);
+    if (completed !== undefined && rerun === undefined) {
       writer.delete(`${prefix}ids/${op.id}`);
       writer.set(`${prefix}depth`, String(Math.max(0, depthOf(writer, prefix) - 1)), 0n);
     }
-    const fits = (kv: KeyValue): boolean =>
-      kv.key.length <= prefix.length + WRITE_BYTES_MAX && kv.value.length <= JOB_BYTES_MAX;
-    const job = lease === 0n ? undefined : writer.find(prefixKeyRange(prefix + READY), fits, INSPECTED_KEYS_MAX);
+    const mayTake = lease !== 0n && queue.admits(op.consumer, { replaces: ending !== undefined });
+    const ready = mayTake ? queue.takeReady() : undefined;
+    const group = completed && groupOf(writer, completed.value);
+    const next = group === undefined ? undefined : queue.takeNext(group);
+    // The next job of the group goes behind the ready jobs. If there is none, it stays in this slot.
+    const takesNextOfGroup = mayTake && ready === undefined;
+    const job = takesNextOfGroup ? next : ready;
     if (job === undefined) {
       writer.delete(active);
       if (lease !== 0n && writer.live(idle) === undefined) writer.set(idle, name, lease);
     } else {
-      writer.delete(job.key);
-      writer.set(active, job.value, 0n);
+      if (ending === undefined && writer.level >= GROUP_LEVEL) writer.delete(idle);
+      writer.set(active, job, 0n);
     }
-    if (rerun !== undefined) startRerun(writer, prefix, op.id, rerun);
+    if (group !== undefined && next !== undefined && !takesNextOfGroup) queue.moveHead(group, READY, next);
+    if (rerun !== undefined) {
+      writer.set(`${prefix}ids/${op.id}`, '', 0n);
+      queue.join(READY, rerun);
+    }
+    if (job === undefined && !mayTake) queue.fillSlot();
     return depthResult(writer, prefix, true);
   },
 };
 
-/** Stores a job at `place`, or in a free slot if the job is ready. */
-function dispatch(writer: RevisionWriter, prefix: ByteString, place: ByteString, value: ByteString): void {
-  const isFree = (kv: KeyValue): boolean =>
-    kv.key.length + kv.value.length <= prefix.length + 2 * WRITE_BYTES_MAX &&
-    writer.live(`${prefix}active/${kv.value}`) === undefined;
-  const slot = place.startsWith(READY)
-    ? writer.find(prefixKeyRange(`${prefix}idle/`), isFree, INSPECTED_KEYS_MAX)
-    : undefined;
-  if (slot !== undefined) writer.delete(slot.key);
-  writer.set(prefix + (slot === undefined ? place + formatPosition(writer.next) : `active/${slot.value}`), value, 0n);
+export const DISPATCH: OpKind<DispatchOp> = {
+  ...COMMON,
+  level: GROUP_LEVEL,
+  // Consumers start, and operators unblock groups, during a NOSPACE alarm too.
+  needsSpace: false,
+  check: ({ key, group }) =>
+    checkKey(key, 'dispatch') ??
+    (group === '' || isGroupId(group) ? undefined : refuse('INVALID_QUEUE', 'the group is not percent-encoded')),
+  measure: ({ key }, size) => measureJobs(key, DISPATCHED_JOBS_MAX + 2, size),
+  execute({ key: prefix, limit, group }, writer) {
+    if (limit === 0) writer.delete(`${prefix}limit`);
+    else if (limit !== undefined) writer.set(`${prefix}limit`, String(limit), 0n);
+    const queue = new QueueWriter(writer, prefix);
+    if (group !== '') queue.advance(group);
+    let filled = 0;
+    while (filled < DISPATCHED_JOBS_MAX && queue.fillSlot()) filled += 1;
+    return depthResult(writer, prefix, filled < DISPATCHED_JOBS_MAX);
+  },
+};
+
+/** Stores a job again, which the previous operation of the transaction has removed. */
+function move(queue: QueueWriter, writer: RevisionWriter, op: EnqueueOp): void {
+  const from = writer.lastDeleted?.key.startsWith(op.key) === true ? writer.lastDeleted : undefined;
+  const value = from === undefined ? op.value : withFormerGroup(writer, op.value, from);
+  const group = groupOf(writer, value);
+  const wasAside = group !== undefined && from !== undefined && queue.unmarkAside(group, from.key);
+  const headOf = wasAside ? undefined : group;
+  const dyingId = dyingIdOf(op);
+  const rerun = rerunOf(writer, op.key, dyingId);
+  if (rerun === undefined && headOf !== undefined) queue.moveHead(headOf, op.place, value);
+  else if (rerun === undefined) queue.join(op.place, value);
+  if (headOf !== undefined && op.leavesGroup === true) queue.advance(headOf);
+  if (rerun !== undefined) {
+    writer.set(`${op.key}ids/${dyingId}`, '', 0n);
+    replaceDeadLetter(queue, writer, rerun, op.leavesGroup === true ? undefined : headOf);
+  }
+  queue.fillSlot();
+}
+
+/** A client of 0.10.0 omits the group when it requeues or releases a job. */
+function withFormerGroup(keys: QueueView, job: ByteString, from: KeyValue): ByteString {
+  const group = groupOf(keys, job) === undefined ? groupOf(keys, from.value) : undefined;
+  const restored = group === undefined ? job : withGroupId(job, group);
+  return restored.length <= JOB_BYTES_MAX ? restored : job;
+}
+
+/** A dead letter never completes, so its rerun replaces it at once. */
+function addRerun(queue: QueueWriter, writer: RevisionWriter, { key: prefix, id, value }: EnqueueOp): void {
+  const fits = (kv: KeyValue): boolean => kv.key.length <= prefix.length + WRITE_BYTES_MAX;
+  const dead = writer.find(prefixKeyRange(`${prefix}dead/${id}/`), fits, 1);
+  if (dead === undefined) return writer.set(`${prefix}ids/${id}`, value, 0n);
+  writer.delete(dead.key);
+  writer.set(`${prefix}ids/${id}`, '', 0n);
+  const group = groupOf(writer, dead.value);
+  replaceDeadLetter(
+    queue,
+    writer,
+    value,
+    group === undefined || queue.unmarkAside(group, dead.key) ? undefined : group,
+  );
+}
+
+/** `headOf` is the group whose head the dead letter was. A rerun of that group takes over its place. */
+function replaceDeadLetter(
+  queue: QueueWriter,
+  keys: QueueView,
+  rerun: ByteString,
+  headOf: ByteString | undefined,
+): void {
+  if (headOf !== undefined && headOf === groupOf(keys, rerun)) return queue.moveHead(headOf, READY, rerun);
+  if (headOf !== undefined) queue.advance(headOf);
+  queue.join(READY, rerun);
 }
 
 /** Returns the ID of the job that `op` makes a dead letter, or an empty string. */
@@ -145,43 +221,60 @@ function dyingIdOf({ place, maxDepth }: EnqueueOp): ByteString {
   return maxDepth === 0 ? (DEAD_PLACE.exec(place)?.[1] ?? '') : '';
 }
 
-function rerunOf(
-  keys: Pick<RevisionWriter, 'live' | 'level'>,
-  prefix: ByteString,
-  id: ByteString,
-): ByteString | undefined {
+function rerunOf(keys: QueueView, prefix: ByteString, id: ByteString): ByteString | undefined {
   if (keys.level < RERUN_LEVEL || id === '') return undefined;
   const value = keys.live(`${prefix}ids/${id}`)?.value ?? '';
   return value === '' || value.length > JOB_BYTES_MAX ? undefined : value;
 }
 
-/** A dead letter never completes, so its rerun replaces it at once. */
-function addRerun(writer: RevisionWriter, { key: prefix, id, value }: EnqueueOp): void {
-  const fits = (kv: KeyValue): boolean => kv.key.length <= prefix.length + WRITE_BYTES_MAX;
-  const dead = writer.find(prefixKeyRange(`${prefix}dead/${id}/`), fits, 1);
-  if (dead === undefined) writer.set(`${prefix}ids/${id}`, value, 0n);
-  else {
-    writer.delete(dead.key);
-    startRerun(writer, prefix, id, value);
-  }
+/** Rejects a new job with a group while the queue has a consumer of 0.10.0, which would then get no further job. */
+function checkConsumers({ key: prefix, maxGroupDepth }: EnqueueOp, store: Store): Refusal | undefined {
+  if (maxGroupDepth === undefined) return undefined;
+  let left = INSPECTED_CONSUMERS_MAX;
+  let areAllSupported = true;
+  store.everyLive(prefixKeyRange(`${prefix}consumers/`), ({ value }) => {
+    areAllSupported = value.startsWith(GROUP_CONSUMER_START);
+    return areAllSupported && (left -= 1) > 0;
+  });
+  return areAllSupported ? undefined : refuse('UNIMPLEMENTED', 'the queue has a consumer of a release before 0.11.0');
 }
 
-function startRerun(writer: RevisionWriter, prefix: ByteString, id: ByteString, value: ByteString): void {
-  writer.set(`${prefix}ids/${id}`, '', 0n);
-  dispatch(writer, prefix, READY, value);
+/** `queueDepth` includes the earlier jobs of the transaction. */
+function checkGroupDepth(op: EnqueueOp, view: OpView, queueDepth: number): Refusal | undefined {
+  const { key: prefix, maxDepth, maxGroupDepth } = op;
+  const group = groupOf(view.store, op.value);
+  if (group === undefined || maxGroupDepth === undefined) return undefined;
+  const head = view.live(`${prefix}heads/${group}`);
+  const count = (directory: string): number => view.store.countLive(prefixKeyRange(`${prefix}${directory}/${group}/`));
+  const depth =
+    Number(head !== undefined) + count('waiting') + count('aside') + view.countRepeats(`${prefix}heads/${group}`);
+  const name = (): string => JSON.stringify(groupOfId(group));
+  if (depth >= maxGroupDepth)
+    return refuse('QUEUE_FULL', `the group ${name()} has ${depth} jobs, and the limit is ${maxGroupDepth}`);
+  // Blocked groups never drain, so a few of them would otherwise fill the queue for all others.
+  if (head?.value.startsWith('dead/') !== true || 2 * queueDepth <= maxDepth) return undefined;
+  return refuse(
+    'QUEUE_FULL',
+    `a dead letter blocks the group ${name()}, and the queue has ${queueDepth} jobs, more than half of ${maxDepth}`,
+  );
 }
 
-function measureRerun(prefix: ByteString, rerun: ByteString | undefined, size: WriteSize): Refusal | undefined {
-  return rerun === undefined ? undefined : measure(prefix, rerun.length, size);
+function isRestricted(store: Store, prefix: ByteString): boolean {
+  if (store.level < GROUP_LEVEL) return false;
+  return store.live(`${prefix}limit`) !== undefined || store.countLive(prefixKeyRange(`${prefix}heads/`)) > 0;
 }
 
 /** Rejects a transaction that also writes a key of one of its queues, because that write could not be validated. */
 export function checkBesideQueues(ops: readonly PlainOp[], writtenKeys: readonly ByteString[]): Refusal | undefined {
-  const prefixes = ops.flatMap(({ kind, key }) => (kind === 'enqueue' || kind === 'claim' ? [key] : []));
-  if (prefixes.length === 0) return undefined;
+  const queueOps = ops.filter(({ kind }) => kind === 'enqueue' || kind === 'claim' || kind === 'dispatch');
+  if (queueOps.length === 0) return undefined;
   const sorted = writtenKeys.toSorted(compareByteStrings);
-  const firstFrom = (prefix: ByteString): number => countLeading(sorted.length, (at) => (sorted[at] ?? '') < prefix);
-  const overlaps = prefixes.some((prefix) => sorted[firstFrom(prefix)]?.startsWith(prefix) === true);
+  const overlaps = queueOps.some(({ kind, key: prefix }) => {
+    const first = countLeading(sorted.length, (at) => (sorted[at] ?? '') < prefix);
+    // `dispatch` leaves the depth alone, so that the transaction that deletes a job can lower it.
+    const next = kind === 'dispatch' && sorted[first] === `${prefix}depth` ? first + 1 : first;
+    return sorted[next]?.startsWith(prefix) === true;
+  });
   return overlaps ? refuse('DUPLICATE_KEY', 'the transaction uses a queue and also writes one of its keys') : undefined;
 }
 
@@ -203,16 +296,24 @@ function isDuplicate(keys: Keys, { key: prefix, id }: EnqueueOp): boolean {
 }
 
 function depthOf(keys: Keys, prefix: ByteString): number {
-  const text = keys.live(`${prefix}depth`)?.value ?? '';
-  return DEPTH.test(text) ? Number(text) : 0;
+  return countIn(keys, `${prefix}depth`) ?? 0;
 }
 
 function depthResult(writer: RevisionWriter, prefix: ByteString, applied: boolean): TxnOpResult {
   return { kind: 'add', revision: writer.headerRevision, value: depthOf(writer, prefix), applied };
 }
 
-function measure(prefix: ByteString, jobBytes: number, size: WriteSize): Refusal | undefined {
-  return size.addWrite(WRITES_MAX * (prefix.length + 2 * WRITE_BYTES_MAX) + jobBytes, WRITES_MAX);
+function measure(prefix: ByteString, jobBytes: number, size: WriteSize, jobs = 1): Refusal | undefined {
+  return size.addWrite(jobs * (WRITES_MAX * (prefix.length + 2 * WRITE_BYTES_MAX) + jobBytes), jobs * WRITES_MAX);
+}
+
+/** Counts the moves of stored jobs, whose sizes are not known before the transaction runs. */
+function measureJobs(prefix: ByteString, jobs: number, size: WriteSize): Refusal | undefined {
+  return measure(prefix, JOB_BYTES_MAX, size, jobs);
+}
+
+function measureRerun(prefix: ByteString, rerun: ByteString | undefined, size: WriteSize): Refusal | undefined {
+  return rerun === undefined ? undefined : measure(prefix, rerun.length, size);
 }
 
 function checkLength(what: string, bytes: ByteString, max: number): Refusal | undefined {

@@ -96,6 +96,8 @@ function mayDo(caller: Caller, { request }: RequestOp, leaseState: LeaseState): 
       return mayPut(caller, { ...request.value, prevKv: true }, leaseState);
     case 'requestAppend':
     case 'requestEnqueue':
+    case 'requestGroupEnqueue':
+    case 'requestDispatch':
     case 'requestRerun':
     case 'requestClaim': {
       const prefix = text(request.value.prefix);

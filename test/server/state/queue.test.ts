@@ -3,7 +3,7 @@ import { seededRandom } from '../../../server/lib/random.js';
 import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.js';
 import { levelOf } from '../../../server/state/command-level.js';
 import type { ClaimOp, Command, EnqueueOp, TxnOp } from '../../../server/state/model/command.js';
-import { JOB_BYTES_MAX } from '../../../server/state/txn/queue.js';
+import { JOB_BYTES_MAX } from '../../../server/state/txn/queue-writer.js';
 import { del, grant, put, range, txn } from './commands.js';
 import { MachineOnDisk } from './machine-on-disk.js';
 

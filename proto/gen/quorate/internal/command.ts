@@ -381,6 +381,9 @@ export interface TxnOp {
     | //
     /** Releases a lock. Requires feature level 6. */
     { $case: "release"; value: ReleaseCommand }
+    | //
+    /** Gives waiting jobs of a work queue to free slots. Requires feature level 10. */
+    { $case: "dispatch"; value: DispatchCommand }
     | undefined;
 }
 
@@ -406,6 +409,25 @@ export interface EnqueueCommand {
   maxDepth: number;
   /** Keeps a job with the ID of an unfinished job, to run after that job. Needs feature level 6. */
   rerun: boolean;
+  /**
+   * A new job fails the transaction if its group has this many jobs. 0 for a job that the queue already counts.
+   * Needs feature level 10, like the next field.
+   */
+  maxGroupDepth: number;
+  /** The job, which is the head of its group, gives up that place, so that the group continues. */
+  leavesGroup: boolean;
+}
+
+/** Changes the limit of a work queue or advances a group, and then fills free slots. */
+export interface DispatchCommand {
+  /** The prefix of all keys of the queue. Never empty. */
+  prefix: Buffer;
+  /** The new limit of the jobs in all slots together. 0 removes the limit. Absent to keep it. */
+  limit?:
+    | number
+    | undefined;
+  /** If not empty, the percent-encoded group whose next job becomes its head. */
+  group: Buffer;
 }
 
 /** Ends the attempt in a consumer's slot, and gives the slot the oldest job or marks it as free. */
@@ -1934,6 +1956,9 @@ export const TxnOp: MessageFns<TxnOp> = {
       case "release":
         ReleaseCommand.encode(message.op.value, writer.uint32(82).fork()).join();
         break;
+      case "dispatch":
+        DispatchCommand.encode(message.op.value, writer.uint32(90).fork()).join();
+        break;
     }
     return writer;
   },
@@ -2031,6 +2056,14 @@ export const TxnOp: MessageFns<TxnOp> = {
             message.op = { $case: "release", value: ReleaseCommand.decode(reader, reader.uint32()) };
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.op = { $case: "dispatch", value: DispatchCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2106,6 +2139,12 @@ export const TxnOp: MessageFns<TxnOp> = {
       case "release": {
         if (object.op?.value !== undefined && object.op?.value !== null) {
           message.op = { $case: "release", value: ReleaseCommand.fromPartial(object.op.value) };
+        }
+        break;
+      }
+      case "dispatch": {
+        if (object.op?.value !== undefined && object.op?.value !== null) {
+          message.op = { $case: "dispatch", value: DispatchCommand.fromPartial(object.op.value) };
         }
         break;
       }
@@ -2189,6 +2228,8 @@ function createBaseEnqueueCommand(): EnqueueCommand {
     id: Buffer.alloc(0),
     maxDepth: 0,
     rerun: false,
+    maxGroupDepth: 0,
+    leavesGroup: false,
   };
 }
 
@@ -2211,6 +2252,12 @@ export const EnqueueCommand: MessageFns<EnqueueCommand> = {
     }
     if (message.rerun !== false) {
       writer.uint32(48).bool(message.rerun);
+    }
+    if (message.maxGroupDepth !== 0) {
+      writer.uint32(56).uint32(message.maxGroupDepth);
+    }
+    if (message.leavesGroup !== false) {
+      writer.uint32(64).bool(message.leavesGroup);
     }
     return writer;
   },
@@ -2276,6 +2323,22 @@ export const EnqueueCommand: MessageFns<EnqueueCommand> = {
             message.rerun = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.maxGroupDepth = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.leavesGroup = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2299,6 +2362,87 @@ export const EnqueueCommand: MessageFns<EnqueueCommand> = {
     message.id = object.id ?? Buffer.alloc(0);
     message.maxDepth = object.maxDepth ?? 0;
     message.rerun = object.rerun ?? false;
+    message.maxGroupDepth = object.maxGroupDepth ?? 0;
+    message.leavesGroup = object.leavesGroup ?? false;
+    return message;
+  },
+};
+
+function createBaseDispatchCommand(): DispatchCommand {
+  return { prefix: Buffer.alloc(0), limit: undefined, group: Buffer.alloc(0) };
+}
+
+export const DispatchCommand: MessageFns<DispatchCommand> = {
+  encode(message: DispatchCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.limit !== undefined) {
+      writer.uint32(16).uint32(message.limit);
+    }
+    if (message.group.length !== 0) {
+      writer.uint32(26).bytes(message.group);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DispatchCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDispatchCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.group = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DispatchCommand>): DispatchCommand {
+    return DispatchCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DispatchCommand>): DispatchCommand {
+    const message = createBaseDispatchCommand();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.limit = object.limit ?? undefined;
+    message.group = object.group ?? Buffer.alloc(0);
     return message;
   },
 };

@@ -126,6 +126,7 @@ function allows(permissions: readonly Permission[], request: CheckedRequest): bo
     case 'append':
     case 'enqueue':
     case 'claim':
+    case 'dispatch':
     case 'release':
       throw new Error(`runs with users have no ${request.kind} operations`);
     case 'txn':

@@ -1,0 +1,58 @@
+/** The argument of a queue's function. */
+import { withDigest } from '#common/platform/item-id.js';
+import { GROUP_BYTES_MAX, groupOfId } from '#common/recipes/queue-groups.js';
+import type { StoredJob } from '#common/recipes/queue.js';
+import { DIGEST_MARK } from '#common/recipes/work-sets.js';
+import type { Op } from '../../api/txn.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import { Assignment } from '../workers/assignment.js';
+import { fenceNameOf } from '../workers/fence-name.js';
+import type { Worker } from '../workers/worker.js';
+import type { QueueStore } from './queue-store.js';
+
+/**
+ * One attempt to run a job. Its `signal` aborts when another consumer may get the job. To hand the job back
+ * unfinished after a stop, call `job.stopSignal.throwIfAborted()`.
+ */
+export interface Job<Value> extends Assignment {
+  /** The ID that `add` was given, or a random one. */
+  readonly id: string;
+  readonly value: Value;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /** The group that `add` was given. */
+  readonly group: string | undefined;
+  /** A name for the fencing helpers. The jobs of a group share it, and their tokens rise. Any other job has its own. */
+  readonly name: string;
+  /**
+   * Returns an operation that acknowledges the job in a transaction, together with its effects. That transaction
+   * rejects with FENCED if the attempt has ended.
+   */
+  ackOp(): Op<unknown>;
+}
+
+const CONTROL_CHARACTERS = /\p{Cc}/gu;
+
+/** @internal Computes `name` on demand, because most jobs never use it. */
+export class JobAssignment extends Assignment {
+  readonly id: string;
+  readonly group: string | undefined;
+  readonly #store: QueueStore;
+
+  constructor(kv: KeyValue, { id, groupId }: StoredJob, worker: Worker, store: QueueStore, onGone: () => void) {
+    super(kv.key, kv.modRevision, worker, onGone);
+    this.id = id;
+    this.group = groupId === undefined ? undefined : groupOfId(groupId);
+    this.#store = store;
+  }
+
+  get name(): string {
+    const { deps, prefix } = this.#store;
+    const subject = this.group ?? this.id;
+    const printable = subject.replace(CONTROL_CHARACTERS, '');
+    // A name with the mark could equal the digest of another.
+    const isPlain = printable === subject && !subject.includes(DIGEST_MARK);
+    const name = isPlain ? subject : withDigest(printable, Buffer.from(subject), GROUP_BYTES_MAX);
+    return fenceNameOf(deps, `${prefix}${this.group === undefined ? 'jobs' : 'groups'}/${name}`);
+  }
+}

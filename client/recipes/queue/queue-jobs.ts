@@ -1,0 +1,213 @@
+/** Counts, finds, requeues and deletes the stored jobs of a queue, for applications and operators. */
+import { decodeJob, type StoredJob } from '#common/recipes/queue.js';
+import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { type TimeLeft, timeLeft } from '../../calls/waiting.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import { BATCH_OPS, checkName } from '../workers/worker.js';
+import type { QueueStore } from './queue-store.js';
+
+/** The numbers of a queue's jobs and consumers, all at one revision. */
+export interface QueueStats {
+  /** Jobs that wait for a consumer, or for an earlier job of their group. */
+  readonly ready: number;
+  /** Jobs that wait for their `delay`, or for a retry. */
+  readonly delayed: number;
+  readonly active: number;
+  readonly dead: number;
+  readonly consumers: number;
+}
+
+/** Selects a job by its ID. Without `state`, it can be in any state. */
+interface WantedJob {
+  readonly id: string;
+  readonly state?: 'active' | 'dead';
+}
+
+/** The operations that follow the deletion of a job's key, and the conditions under which they are right. */
+interface Replacement {
+  readonly ops: readonly Op<unknown>[];
+  readonly conditions?: readonly Condition[];
+}
+
+type Replace = (job: StoredJob, kv: KeyValue, left: TimeLeft) => Replacement | Promise<Replacement>;
+
+/** The waiting jobs that one transaction deletes. Each takes two operations, and one more lowers the depth. */
+const DELETED_JOBS_MAX = BATCH_OPS / 2 - 1;
+
+const count = (prefix: string): Op<{ readonly count: number }> => get({ prefix }, { countOnly: true });
+
+export class QueueJobs {
+  readonly #store: QueueStore;
+
+  constructor(store: QueueStore) {
+    this.#store = store;
+  }
+
+  async stats(options: CallOptions): Promise<QueueStats> {
+    const { deps, keys } = this.#store;
+    const parts = [keys.ready, keys.waiting, keys.delayed, keys.active, keys.dead, keys.consumers].map(count);
+    const { results } = await deps
+      .txn()
+      .then(...parts)
+      .commit(options);
+    const [ready = 0, waiting = 0, delayed = 0, active = 0, dead = 0, consumers = 0] = results.map((one) => one.count);
+    return { ready: ready + waiting, delayed, active, dead, consumers };
+  }
+
+  async groupStats(groupId: string, options: CallOptions): Promise<QueueStats> {
+    const { deps, keys, prefix } = this.#store;
+    const left = this.#timeLeft(options);
+    const aside = `${keys.aside}${groupId}/`;
+    const parts = [`${keys.waiting}${groupId}/`, `${aside}delayed/`, `${aside}dead/`, keys.consumers].map(count);
+    const { results, revision } = await deps
+      .txn()
+      .then(get(keys.heads + groupId), ...parts)
+      .commit(left());
+    const [mark, ...counts] = results;
+    const [ready = 0, delayed = 0, dead = 0, consumers = 0] = counts.map((one) => one.count);
+    const stats = { ready, delayed, active: 0, dead, consumers };
+    if (mark === null || mark === undefined) return stats;
+    const head = prefix + mark.text();
+    if (head.startsWith(keys.dead)) return { ...stats, dead: dead + 1 };
+    if (head.startsWith(keys.delayed)) return { ...stats, delayed: delayed + 1 };
+    for await (const kv of deps.kv.scan({ prefix: keys.active }, { ...left(), revision }))
+      if (groupIdIn(kv) === groupId) return { ...stats, active: 1 };
+    return { ...stats, ready: ready + 1 };
+  }
+
+  /** Moves a job to `place`. Returns false if there is no such job. */
+  requeue(
+    wanted: WantedJob,
+    place: string,
+    change: (job: StoredJob) => StoredJob,
+    options: CallOptions,
+  ): Promise<boolean> {
+    return this.#replaceById(wanted, (job) => ({ ops: [this.#store.move(change(job), place)] }), options);
+  }
+
+  /** Returns false if there is no such job. */
+  delete(wanted: WantedJob, options: CallOptions): Promise<boolean> {
+    return this.#replaceById(wanted, this.#forget, options);
+  }
+
+  /** Deletes the jobs of a group, and returns their number. The head goes last, so that no other job of the group starts. */
+  async deleteGroup(groupId: string, options: CallOptions): Promise<number> {
+    const { deps, keys, prefix } = this.#store;
+    const left = this.#timeLeft(options);
+    const isOfGroup = (job: StoredJob): boolean => job.groupId === groupId;
+    const aside = `${keys.aside}${groupId}/`;
+    let deleted = 0;
+    for await (const { key } of deps.kv.scan({ prefix: aside }, left()))
+      deleted += Number(await this.#replace(prefix + key.slice(aside.length), isOfGroup, this.#forget, left));
+    deleted += await this.#deleteWaiting(groupId, left);
+    const mark = await deps.kv.get(keys.heads + groupId, left());
+    if (mark === null) return deleted;
+    const places = [keys.active, keys.dead, keys.delayed, keys.ready];
+    return deleted + Number(await this.#replace(prefix, isOfGroup, this.#forget, left, places));
+  }
+
+  /** Leaves the jobs that are added meanwhile, so that it ends beside a producer. */
+  async #deleteWaiting(groupId: string, left: TimeLeft): Promise<number> {
+    const { deps, keys } = this.#store;
+    const range = { prefix: `${keys.waiting}${groupId}/` };
+    let startedAt = Infinity;
+    for (let deleted = 0; ; ) {
+      const { entries, revision } = await deps.kv.list(range, { ...left(), limit: DELETED_JOBS_MAX });
+      startedAt = Math.min(startedAt, revision);
+      const jobs = entries.filter(({ modRevision }) => modRevision <= startedAt);
+      if (jobs.length === 0) return deleted;
+      const ops = jobs.flatMap((kv) => [del(kv.keyBytes), del(keys.ids + decodeJob(kv).id)]);
+      const txn = deps
+        .txn()
+        .if(...jobs.map(isUnchanged))
+        .then(...ops, this.#lowerDepth(jobs.length));
+      if ((await txn.commit(left())).ok) deleted += jobs.length;
+    }
+  }
+
+  /** Frees the ID of a deleted job, and its place in its group or under the queue's limit. */
+  readonly #forget: Replace = async ({ id, groupId }, { key }, left) => {
+    const store = this.#store;
+    const { deps, keys, prefix } = store;
+    const ops = [del(keys.ids + id), this.#lowerDepth(1)];
+    const exists = async (other: string): Promise<boolean> => (await deps.kv.get(other, left())) !== null;
+    if (groupId === undefined) {
+      const freesCapacity = key.startsWith(keys.active) && (await exists(keys.limit));
+      return { ops: freesCapacity ? [...ops, store.dispatch({})] : ops };
+    }
+    if (key.startsWith(keys.waiting)) return { ops };
+    const aside = `${keys.aside}${groupId}/${key.slice(prefix.length)}`;
+    if (await exists(aside)) return { ops: [...ops, del(aside)] };
+    // A consumer with `skipDeadLetters` can set a dead letter aside meanwhile.
+    return { ops: [...ops, store.dispatch({ advance: groupId })], conditions: [cmp(aside).absent()] };
+  };
+
+  #lowerDepth(jobs: number): Op<unknown> {
+    return addition(this.#store.keys.depth, -jobs, { min: 0 }, true);
+  }
+
+  #replaceById({ id, state }: WantedJob, replace: Replace, options: CallOptions): Promise<boolean> {
+    checkName('the ID of a job', id);
+    const { keys, prefix } = this.#store;
+    const left = this.#timeLeft(options);
+    // The key of a dead letter has its ID, even if its value is no job.
+    if (state === 'dead')
+      return this.#replace(
+        `${keys.dead}${id}/`,
+        () => true,
+        (job, ...rest) => replace({ ...job, id }, ...rest),
+        left,
+      );
+    return this.#replace(state === undefined ? prefix : keys[state], (job) => job.id === id, replace, left);
+  }
+
+  /** Searches again if the job moves between the search and the write. */
+  async #replace(
+    prefix: string,
+    matches: (job: StoredJob) => boolean,
+    replace: Replace,
+    left: TimeLeft,
+    places = this.#places,
+  ): Promise<boolean> {
+    const { deps } = this.#store;
+    for (;;) {
+      const kv = await this.#find(prefix, places, matches, left());
+      if (kv === undefined) return false;
+      const { ops, conditions = [] } = await replace(decodeJob(kv), kv, left);
+      const txn = deps
+        .txn()
+        .if(isUnchanged(kv), ...conditions)
+        .then(del(kv.keyBytes), ...ops);
+      if ((await txn.commit(left())).ok) return true;
+    }
+  }
+
+  async #find(
+    prefix: string,
+    places: readonly string[],
+    matches: (job: StoredJob) => boolean,
+    options: CallOptions,
+  ): Promise<KeyValue | undefined> {
+    for await (const kv of this.#store.deps.kv.scan({ prefix }, options))
+      if (places.some((place) => kv.key.startsWith(place)) && matches(decodeJob(kv))) return kv;
+    return undefined;
+  }
+
+  get #places(): readonly string[] {
+    const { active, dead, delayed, ready, waiting } = this.#store.keys;
+    return [active, dead, delayed, ready, waiting];
+  }
+
+  #timeLeft({ signal, timeout = this.#store.deps.timeoutMs }: CallOptions): TimeLeft {
+    return timeLeft(this.#store.deps.clock, { signal, timeout });
+  }
+}
+
+export function isUnchanged(kv: KeyValue): Condition {
+  return cmp(kv.keyBytes).modRevision.equals(kv.modRevision);
+}
+
+export function groupIdIn(kv: KeyValue): string | undefined {
+  return decodeJob(kv).groupId;
+}
