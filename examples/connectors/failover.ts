@@ -1,10 +1,11 @@
-/** Runs the connectors through crashes, pauses and deploys while the table changes. It needs PostgreSQL, but no member. */
+/** Runs the connectors and their webhooks through crashes, pauses and deploys. It needs PostgreSQL, but no member. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { workSet } from 'quorate';
 import { explore, type TestCluster, trackCalls } from 'quorate/testing';
 import { migrate, openPool, Tenant } from './database.js';
 import { runConnectors } from './service.js';
+import { startWebhooks } from './webhooks.js';
 
 const database = openPool({ options: '-c search_path=connectors_test' });
 const MESSAGES = ['m1', 'm2', 'm3', 'm4', 'm5', 'm6'];
@@ -15,12 +16,20 @@ async function scenario(cluster: TestCluster): Promise<void> {
     TRUNCATE fences, tenants, positions, messages; -- each seed starts with low tokens
     INSERT INTO tenants VALUES ('acme', 'a', false), ('globex', 'g', true), ('initech', 'i', true)`);
   const pool = trackCalls(cluster, database);
+  const received: Record<string, Set<string>> = {}; // like a real receiver, a set ignores a repeated webhook
   for (const name of ['a', 'b', 'c']) {
     cluster.spawn(name, (client) => {
       process.once('SIGTERM', () => void client.close());
-      return runConnectors(client, pool, async (_url, position) => {
+      const sendWebhook = startWebhooks(client, async ({ group = '', value, attempt }) => {
+        await sleep(2_000);
+        if (value === 'm2' && attempt < 3) throw new Error('the receiver is down'); // m3 must wait for the retries
+        (received[group] ??= new Set()).add(value);
+      });
+      return runConnectors(client, pool, async (url, position) => {
         await sleep(4_000);
-        return MESSAGES.slice(position, position + 1);
+        const messages = MESSAGES.slice(position, position + 1);
+        for (const message of messages) await sendWebhook(url, message);
+        return messages;
       });
     });
   }
@@ -38,6 +47,8 @@ async function scenario(cluster: TestCluster): Promise<void> {
   assert.deepEqual(items, ['acme is running', 'globex is running', 'umbrella is running']);
   const { rows } = await query('SELECT array_agg(body ORDER BY id) AS bodies FROM messages GROUP BY tenant');
   assert.deepEqual(rows, [{ bodies: MESSAGES }, { bodies: MESSAGES }, { bodies: MESSAGES }]);
+  const deliveries = Object.values(received).map((webhooks) => ({ webhooks: [...webhooks] }));
+  assert.deepEqual(deliveries, [{ webhooks: MESSAGES }, { webhooks: MESSAGES }, { webhooks: MESSAGES }]);
 }
 
 await database.query('DROP SCHEMA IF EXISTS connectors_test CASCADE; CREATE SCHEMA connectors_test');

@@ -127,4 +127,16 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
     const { stderr } = await runFailoverTest().catch((error) => error);
     expect(stderr).toMatch(/Seed \d+ failed.*bodies/s);
   });
+
+  it('fails its failover test if the webhooks have no group', async () => {
+    const file = join(project, 'webhooks.ts');
+    onTestFinished(() => cp(join(example, 'webhooks.ts'), file));
+    // The receiver still learns the tenant, so only the order can differ.
+    const ungrouped = (await readFile(file, 'utf8'))
+      .replace('add(body, { group: tenant })', 'add(tenant + body)')
+      .replace('(deliver,', '((job) => deliver({ ...job, group: job.value[0], value: job.value.slice(1) }),');
+    await writeFile(file, ungrouped);
+    const { stderr } = await runFailoverTest().catch((error) => error);
+    expect(stderr).toMatch(/Seed \d+ failed.*webhooks: .*'m3'.*'m2'/s);
+  });
 });

@@ -10,6 +10,7 @@ import { createDeferred } from '../../common/deferred.js';
 import { startGateway } from '../../examples/connectors/gateway.js';
 import { runReports } from '../../examples/connectors/reports.js';
 import { runConnectors } from '../../examples/connectors/service.js';
+import { startWebhooks } from '../../examples/connectors/webhooks.js';
 import { startServer } from '../../server/index.js';
 import { freePort } from '../harness/ports.js';
 import { never, startCluster } from './fixture.js';
@@ -30,9 +31,10 @@ describe('the connectors example', () => {
   });
 
   it('is what the guide shows', () => {
-    const [service, app, , gateway, reports] = blocksOf('work-sets', 'connectors');
+    const [service, app, , webhooks, gateway, reports] = blocksOf('work-sets', 'connectors');
     expect(service).toBe(read('service.ts'));
     expect(read('app.ts')).toContain(app);
+    expect(read('webhooks.ts')).toContain(webhooks);
     expect(read('gateway.ts')).toContain(gateway);
     expect(read('reports.ts')).toContain(reports);
   });
@@ -53,6 +55,38 @@ describe('the connectors example', () => {
     slowResult.resolve(rowsOf('old'));
     await cluster.advance(5_000);
     expect((await admin.kv.get('tenants/acme'))?.modRevision).toBe(written?.modRevision);
+  });
+});
+
+describe('the webhooks of the connectors example', () => {
+  it('have at most 10 lines, with their imports', () => {
+    expect(read('webhooks.ts').match(/^.+$/gm)?.length).toBeLessThanOrEqual(10);
+  });
+
+  it('arrive in order for each tenant, with at most five in flight on three instances', async () => {
+    const cluster = await startCluster({ virtualGlobals: true });
+    const tenants = Array.from({ length: 12 }, (_, index) => `t${index}`);
+    const bodies = ['first', 'second', 'third'];
+    const received = new Map<string | undefined, string[]>(tenants.map((tenant) => [tenant, []]));
+    let inFlight = 0;
+    let mostInFlight = 0;
+    const deliver: Parameters<typeof startWebhooks>[1] = async ({ group, value, attempt }) => {
+      inFlight += 1;
+      mostInFlight = Math.max(mostInFlight, inFlight);
+      await new Promise((resolve) => setTimeout(resolve, 1_000));
+      inFlight -= 1;
+      if (value === 'first' && attempt === 1) throw new Error('the receiver is down');
+      received.get(group)?.push(value);
+    };
+    for (const name of ['a', 'b', 'c']) {
+      cluster.spawn(name, async (client) => {
+        const send = startWebhooks(asBuilt(client), deliver);
+        if (name === 'a') await Promise.all(tenants.flatMap((tenant) => bodies.map((body) => send(tenant, body))));
+      });
+    }
+    await cluster.advance(30_000);
+    expect([...received.values()]).toEqual(tenants.map(() => bodies));
+    expect(mostInFlight).toBe(5);
   });
 });
 
