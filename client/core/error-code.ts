@@ -86,7 +86,7 @@ const table = {
   NOT_AN_INTEGER: permanent('The key of an addition does not hold a decimal integer. Overwrite or delete the key.'),
   INTEGER_OVERFLOW: permanent('The sum of an addition is not a safe integer. Reset the counter.'),
   OUT_OF_BOUNDS: permanent('An addition in the transaction would pass its `min` or `max`, so nothing was written.'),
-  QUEUE_FULL: permanent('The queue has `maxDepth` jobs. Add consumers, or retry or delete its dead letters.'),
+  QUEUE_FULL: permanent('The queue or the group is full. Add consumers, or retry or delete dead letters.'),
   TOO_MANY_WRITES: permanent('The request writes too many keys or bytes. Split it into smaller requests.'),
   COMPACTED: permanent('The revision has been compacted. Read the current state and continue from there.'),
   FUTURE_REVISION: permanent('The store has not reached this revision. Use an existing revision.'),
