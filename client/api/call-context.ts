@@ -9,7 +9,7 @@ export class CallContext<Value> {
 
   /** The values of the enclosing calls that are still running, outermost first. */
   get active(): readonly Value[] {
-    return this.#running().flatMap((frame) => frame);
+    return this.#running().map((frame) => frame[0] as Value);
   }
 
   /** Runs `body` with `value` added to `active`. Async work that outlives `body` no longer sees the value. */

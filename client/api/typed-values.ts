@@ -11,9 +11,11 @@ export interface Codec {
   decode(bytes: Uint8Array): unknown;
 }
 
+const utf8 = new TextDecoder();
+
 export const json: Codec = {
   encode: stringifyForSchema,
-  decode: (bytes) => JSON.parse(new TextDecoder().decode(bytes)),
+  decode: (bytes) => JSON.parse(utf8.decode(bytes)),
 };
 
 /** Rejects the values that a reader would get back with another type, because no schema converts them. */
@@ -39,6 +41,9 @@ export function anyValue<Value>(): StandardSchema<Value, Value> {
 
 const SCHEMA_RULE = 'must be a Standard Schema, as from zod or valibot';
 const UNREADABLE = 'the value to write could not be read back after encoding';
+
+/** A value that has passed its schema. */
+export type Checked<Output> = { readonly value: Output } | Promise<{ readonly value: Output }>;
 
 /** `encode` and `decode` reject with INVALID_VALUE. */
 export class TypedValues<Input, Output> {
@@ -68,27 +73,44 @@ export class TypedValues<Input, Output> {
 
   /** `key` names the value in an error. */
   async decode(bytes: Uint8Array, key: string): Promise<Output> {
+    return (await this.decodeEagerly(bytes, key)).value;
+  }
+
+  /** Like `decode`, but returns a promise only for an asynchronous schema, and otherwise throws its errors. */
+  decodeEagerly(bytes: Uint8Array, key: string): Checked<Output> {
     return this.#read(bytes, key, `cannot decode the value of ${key}`);
   }
 
-  #read(bytes: Uint8Array, what: string, codecFailure: string): Promise<Output> {
+  #read(bytes: Uint8Array, what: string, codecFailure: string): Checked<Output> {
     const decoded = orInvalid(codecFailure, () => this.#codec.decode(bytes));
     return this.#checked(decoded, what);
   }
 
-  async #checked(value: unknown, what: string): Promise<Output> {
-    let result: SchemaResult<Output>;
+  #checked(value: unknown, what: string): Checked<Output> {
+    let result: SchemaResult<Output> | Promise<SchemaResult<Output>>;
     try {
-      result = await this.#schema['~standard'].validate(value);
+      result = this.#schema['~standard'].validate(value);
     } catch (error) {
-      const reason = isSchema(this.#schema) ? 'the schema threw an error' : `the option value ${SCHEMA_RULE}`;
-      throw new QuorateError('INVALID_VALUE', { detail: `${what}: ${reason}`, cause: error });
+      throw this.#schemaFailure(error, what);
     }
-    if (result.issues === undefined) return result.value;
-    const issues: readonly SchemaIssue[] = result.issues;
-    const detail = `${what}: ${issues.map(describeIssue).join('; ')}`;
-    throw new QuorateError('INVALID_VALUE', { detail, cause: issues });
+    if (!('then' in result)) return accepted(result, what);
+    return Promise.resolve(result).then(
+      (settled) => accepted(settled, what),
+      (error: unknown) => Promise.reject(this.#schemaFailure(error, what)),
+    );
   }
+
+  #schemaFailure(cause: unknown, what: string): QuorateError {
+    const reason = isSchema(this.#schema) ? 'the schema threw an error' : `the option value ${SCHEMA_RULE}`;
+    return new QuorateError('INVALID_VALUE', { detail: `${what}: ${reason}`, cause });
+  }
+}
+
+function accepted<Output>(result: SchemaResult<Output>, what: string): { readonly value: Output } {
+  if (result.issues === undefined) return result;
+  const issues: readonly SchemaIssue[] = result.issues;
+  const detail = `${what}: ${issues.map(describeIssue).join('; ')}`;
+  throw new QuorateError('INVALID_VALUE', { detail, cause: issues });
 }
 
 /** Prefixes the message with the path of the field. A path can contain any key of a Map, which may have no text form. */

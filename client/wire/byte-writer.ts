@@ -32,7 +32,11 @@ export class ByteWriter {
 
   /** Writes an integer field in the range 0 to 2^53 - 1. Omits the field for 0, the protobuf default. */
   number(field: number, value: number): void {
-    if (value === 0) return;
+    if (value !== 0) this.presentNumber(field, value);
+  }
+
+  /** Like `number` for an optional field, which is written even if it is 0. */
+  presentNumber(field: number, value: number): void {
     this.#reserve(2 * VARINT_BYTES_MAX);
     this.#varint(field * 8 + VARINT);
     this.#varint(value);

@@ -1,13 +1,5 @@
 /** Encodes transactions and decodes their responses. Results are matched to operations by position. */
-import {
-  AddRequest,
-  AddResponse,
-  AppendResponse,
-  ClaimRequest,
-  DispatchRequest,
-  EnqueueRequest,
-  GroupEnqueueRequest,
-} from '@quorate/proto/etcd/kv.js';
+import { AddRequest, AddResponse, AppendResponse } from '@quorate/proto/etcd/kv.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
@@ -23,6 +15,7 @@ import {
   writePutRequest,
   writeRangeRequest,
 } from './kv-requests.js';
+import { type QueueOp, readQueueResult, writeQueueRequest } from './queue-wire.js';
 
 export type Relation = 'equal' | 'greater' | 'less' | 'notEqual';
 
@@ -59,23 +52,11 @@ export type TxnOp =
   | { readonly kind: 'fence'; readonly key: Bytes; readonly token: number }
   | { readonly kind: 'add'; readonly key: Bytes; readonly delta: number; readonly options: AddFields }
   | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> }
-  | { readonly kind: 'enqueue' | 'rerun'; readonly key: string; readonly fields: EnqueueFields }
-  | { readonly kind: 'groupEnqueue'; readonly key: string; readonly fields: EnqueueFields & GroupFields }
-  | { readonly kind: 'dispatch'; readonly key: string; readonly fields: DispatchFields }
-  | { readonly kind: 'claim'; readonly key: string; readonly fields: ClaimFields }
+  | QueueOp
   /** `name` is the lock's name in the cluster, which includes the namespace of its holder. */
   | { readonly kind: 'release'; readonly name: Buffer; readonly attempt: string };
 
-// The fields of the requests for queues. The published types must not import the generated ones.
-type EnqueueFields = Readonly<Record<'value' | 'place' | 'id', Buffer> & { maxDepth: number }>;
-type GroupFields = Readonly<{ rerun: boolean; maxGroupDepth: number; leavesGroup: boolean }>;
-type DispatchFields = Readonly<{ limit: number | undefined; group: Buffer }>;
-type ClaimFields = Readonly<
-  Record<'consumer' | 'id', Buffer> & { slot: number; lease: bigint; token: bigint; done: boolean }
->;
-
-/** The operations that the generated code encodes. */
-type GeneratedOp = Extract<TxnOp, { kind: 'add' } | { fields: object }>;
+type AddOp = Extract<TxnOp, { kind: 'add' }>;
 
 export interface AddFields extends Pick<PutFields, 'lease'> {
   readonly min?: number | undefined;
@@ -196,12 +177,12 @@ const opFields = {
 
 function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: TxnOp): void {
   const begun = writer.begin(field);
-  if (op.kind === 'add' || 'fields' in op) writer.delimited(opFields[op.kind], undefined, encoded(namespace, op));
+  if (op.kind === 'add') writer.delimited(opFields.add, undefined, encodeAdd(namespace, op));
   else writeRequest(writer, namespace, op);
   writer.end(begun);
 }
 
-function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnOp, GeneratedOp>): void {
+function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnOp, AddOp>): void {
   const request = writer.begin(opFields[op.kind]);
   switch (op.kind) {
     case 'put':
@@ -228,16 +209,19 @@ function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnO
       // An AppendRequest has the first three fields of a PutRequest.
       writePutRequest(writer, namespace, op.key, op.value, op.options);
       break;
+    case 'enqueue':
+    case 'rerun':
+    case 'groupEnqueue':
+    case 'dispatch':
+    case 'claim':
+      writeQueueRequest(writer, namespace, op);
+      break;
   }
   writer.end(request);
 }
 
-function encoded(namespace: Namespace, op: GeneratedOp): Uint8Array {
+function encodeAdd(namespace: Namespace, op: AddOp): Uint8Array {
   const key = bufferFrom(boundsOf(namespace, op.key).key);
-  if (op.kind === 'claim') return ClaimRequest.encode({ prefix: key, ...op.fields }).finish();
-  if (op.kind === 'groupEnqueue') return GroupEnqueueRequest.encode({ prefix: key, ...op.fields }).finish();
-  if (op.kind === 'dispatch') return DispatchRequest.encode({ prefix: key, ...op.fields }).finish();
-  if (op.kind !== 'add') return EnqueueRequest.encode({ prefix: key, ...op.fields }).finish();
   const { min, max, lease, reportBounds } = op.options;
   return AddRequest.encode({
     key,
@@ -327,7 +311,8 @@ function readOpResponse(reader: ResponseReader, op: TxnOp): unknown {
   if (tag === 18 && op.kind === 'fence') return readPut(reader);
   if (tag === 18 && op.kind === 'release') return undefined;
   if (tag === 26 && op.kind === 'delete') return readDelete(reader, op.prevKv);
-  if (tag === opFields.add * 8 + DELIMITED && (op.kind === 'add' || 'fields' in op)) return readAdd(reader);
+  if (tag === opFields.add * 8 + DELIMITED && op.kind === 'add') return readAdd(reader);
+  if (tag === opFields.add * 8 + DELIMITED && 'fields' in op) return readQueueResult(reader);
   if (tag === opFields.append * 8 + DELIMITED && op.kind === 'append') return readAppend(reader);
   throw new MalformedMessage('response type does not match its operation');
 }

@@ -170,10 +170,7 @@ export class QueueConsumer<Value> {
     const attempt = this.#begin(arrival);
     const onReturned = this.#countAsRunning(arrival);
     // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
-    const running = worker.call(() => attempt.run(onReturned), {
-      isRecorded: true,
-      stop: (reason) => attempt.assignment.requestStop(reason),
-    });
+    const running = worker.call(() => attempt.run(onReturned), attempt.task);
     const ended = worker.spawn(running).then(() => {
       onReturned();
       this.#started.delete(started);

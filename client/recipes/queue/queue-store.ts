@@ -3,9 +3,8 @@ import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } f
 import { traceWork } from '../../api/tracing.js';
 import { Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { type LeaseId, leaseIdNumber } from '../../core/ids.js';
+import type { LeaseId } from '../../core/ids.js';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
-import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult, TxnOp } from '../../wire/txn-wire.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
 import type { WorkDeps, Worker } from '../workers/worker.js';
@@ -30,7 +29,6 @@ interface Admission {
 export const BACK = 'ready/';
 /** Sorts before the positions in `ready/`, so an interrupted job runs before those that arrived after it. */
 export const FRONT = 'ready/+';
-const EMPTY = Buffer.alloc(0);
 
 /** How long a producer uses the time that it has fetched. */
 const FRESH_MS = 1_000;
@@ -38,6 +36,8 @@ const FRESH_MS = 1_000;
 export class QueueStore {
   readonly deps: WorkDeps;
   readonly name: string;
+  /** Names the queue in messages. */
+  readonly label: string;
   readonly keys: QueueKeys;
   readonly prefix: string;
   #fetchedAt: Moment | undefined;
@@ -45,6 +45,7 @@ export class QueueStore {
   constructor(deps: WorkDeps, name: string) {
     this.deps = deps;
     this.name = name;
+    this.label = `the queue ${JSON.stringify(name)}`;
     this.keys = queueKeys(name);
     this.prefix = this.keys.prefix;
   }
@@ -85,8 +86,8 @@ export class QueueStore {
     const key = this.prefix;
     const fields = {
       value: encodeJob(job),
-      place: bufferFrom(place),
-      id: isUnique ? bufferFrom(job.id) : EMPTY,
+      place: place,
+      id: isUnique ? job.id : '',
       maxDepth,
     };
     const wire: TxnOp =
@@ -103,7 +104,7 @@ export class QueueStore {
   move(job: StoredJob, place: string, skipsDeadLetters = false): Op<unknown> {
     const key = this.prefix;
     const where = job.error === undefined ? place : `dead/${job.id}/`;
-    const fields = { value: encodeJob(job), place: bufferFrom(where), id: EMPTY, maxDepth: 0 };
+    const fields = { value: encodeJob(job), place: where, id: '', maxDepth: 0 };
     const leavesGroup = skipsDeadLetters && job.error !== undefined && job.groupId !== undefined;
     if (!leavesGroup) return new Op({ kind: 'enqueue', key, fields });
     return new Op({ kind: 'groupEnqueue', key, fields: { ...fields, rerun: false, maxGroupDepth: 0, leavesGroup } });
@@ -111,7 +112,7 @@ export class QueueStore {
 
   /** Returns the operation that fills free slots, after it has stored a `limit` or replaced the head of the group `advance`. */
   dispatch({ limit, advance = '' }: { readonly limit?: number | undefined; readonly advance?: string }): Op<AddResult> {
-    return new Op({ kind: 'dispatch', key: this.prefix, fields: { limit, group: bufferFrom(advance) } });
+    return new Op({ kind: 'dispatch', key: this.prefix, fields: { limit, group: advance } });
   }
 
   /** Gives ready jobs to free slots until one of them or the queue's limit is exhausted. A `limit` of 0 removes the limit. */
@@ -122,8 +123,7 @@ export class QueueStore {
 
   claim({ consumer, slot, takesNext, ending }: Claim, onApplied?: () => void): Op<AddResult> {
     const { token = 0, id = '', isDone: done = false } = ending ?? {};
-    const lease = takesNext ? leaseIdNumber(consumer) : 0n;
-    const fields = { consumer: bufferFrom(consumer), slot, lease, token: BigInt(token), done, id: bufferFrom(id) };
+    const fields = { consumer, slot, lease: takesNext ? consumer : undefined, token, done, id };
     return new Op({ kind: 'claim', key: this.prefix, fields }, undefined, (result) => {
       if (done) this.#trace('completed', result);
       onApplied?.();

@@ -3,7 +3,7 @@ import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '#common/recipes/qu
 import type { Lease } from '../../api/lease.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import type { Op } from '../../api/txn.js';
-import { anyValue, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.js';
+import { anyValue, type Checked, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.js';
 import { isRecord } from '../../core/argument-types.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
@@ -209,7 +209,7 @@ export class Queue<Input, Output = Input> {
     checkMs('jobTimeout', jobTimeout);
     checkInteger('schemaTimeout', schemaTimeout, 0);
     const store = this.#store;
-    const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
+    const decode = ({ id, payload }: StoredJob): Checked<Output> => this.#values.decodeEagerly(payload, `job ${id}`);
     const limits = { jobTimeout, progressTimeout, stopTimeout: options.stopTimeout };
     const settings = {
       concurrency,
@@ -223,7 +223,7 @@ export class Queue<Input, Output = Input> {
       decode,
       run,
     };
-    const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
+    const spec = { ...options, name: `the consumer of ${store.label}` };
     let firstLease: string | undefined;
     let lastLease: Lease | undefined;
     let limitStoredIn: { readonly clusterId: unknown } | undefined;

@@ -19,6 +19,8 @@ export interface Task {
   readonly parent?: Task;
   /** Whether a normal return records the work as done, as for a job. It implies `keepsClientOpen`. */
   readonly isRecorded?: boolean | undefined;
+  /** The tasks of the client that runs a task with `isRecorded`. */
+  recorder?: RunningTasks;
   /** Keeps the client open until the task has ended even if the task awaits `close`, so that it can store its result. */
   readonly keepsClientOpen?: boolean;
   /** Set for a callback that another library calls: its package name, and whether the current code runs inside it. */
@@ -38,8 +40,6 @@ const frames = {
 
 const context = new CallContext<Task>();
 const expiredTasks = new WeakSet<Task>();
-/** The client of each task that has `isRecorded`. */
-const recorders = new WeakMap<Task, RunningTasks>();
 
 /** Returns the running callbacks of all clients that enclose the current code, outermost first. */
 export function enclosingTasks(): readonly Task[] {
@@ -48,7 +48,7 @@ export function enclosingTasks(): readonly Task[] {
 
 /** Whether the client of `task` could still record its work as done. */
 export function isRecordable(task: Task): boolean {
-  return recorders.get(task)?.isClosed === false;
+  return task.recorder?.isClosed === false;
 }
 
 /** Records that a timeout has taken the work of `task` while its callback was running. */
@@ -231,7 +231,7 @@ export class RunningTasks {
 
   #add(task: Task): void {
     this.#running.add(task);
-    if (task.isRecorded === true) recorders.set(task, this);
+    if (task.isRecorded === true) task.recorder = this;
     if (task.external !== undefined) this.#externalTasks.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
   }
