@@ -2,6 +2,7 @@
  * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time, and further slots while it
  * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
+import { ABSENT_MEMBER } from '#common/absent-member.js';
 import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '#common/recipes/queue.js';
 import { get, put } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -40,6 +41,8 @@ const DRAIN_MS_MAX = 30_000;
 const SEPARATION_MS_PER_LOSS = 30_000;
 /** How long a slot stays closed after it has deferred a job. */
 const SLOT_PAUSE = { baseMs: 2, maxMs: 1_000 } as const;
+/** The pause between attempts to store the cluster's first limit while a member is down. */
+const ABSENT_MEMBER_PAUSE = { baseMs: 500, maxMs: 10_000 } as const;
 
 export class QueueConsumer<Value> {
   readonly #worker: Worker;
@@ -76,8 +79,7 @@ export class QueueConsumer<Value> {
     const worker = this.#worker;
     const { globalConcurrency = 0 } = this.#settings;
     const storedLimit = await this.#announce(false, worker.signal);
-    if (onLimitStored !== undefined && storedLimit !== globalConcurrency)
-      await this.#store.fillSlots(worker, globalConcurrency);
+    if (onLimitStored !== undefined && storedLimit !== globalConcurrency) await this.#storeLimit(globalConcurrency);
     onLimitStored?.();
     const consumers = worker.follow({ prefix: this.#store.keys.consumers });
     void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
@@ -113,6 +115,20 @@ export class QueueConsumer<Value> {
       signal,
     );
     return Number(results[1]?.text() ?? 0);
+  }
+
+  /** The first limit of a cluster raises its feature level, so it waits for members that are down. */
+  async #storeLimit(limit: number): Promise<void> {
+    const worker = this.#worker;
+    for (let failures = 1; ; failures += 1) {
+      try {
+        return await this.#store.fillSlots(worker, limit);
+      } catch (error) {
+        if (!isQuorateError(error, 'UNSUPPORTED') || !error.message.includes(ABSENT_MEMBER)) throw error;
+        if (failures === 1) worker.warn(`waits to store its globalConcurrency: ${error.message}`);
+      }
+      await pause(worker.deps.clock, backoffDelayMs(ABSENT_MEMBER_PAUSE, failures), worker.signal);
+    }
   }
 
   #onSlotsChanged(): void {

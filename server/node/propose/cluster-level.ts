@@ -3,6 +3,7 @@
  * rises when a command first needs it, so members can be downgraded until a new feature is used. The leader appends the
  * new level before the command, so every member applies the level first.
  */
+import { ABSENT_MEMBER } from '#common/absent-member.js';
 import { FLOOR_LEVEL } from '../../lib/feature-level.js';
 import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
@@ -72,7 +73,7 @@ export class ClusterLevel {
     const { raft, transport, features } = this.#deps;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       const supported = id === raft.id ? features.known : transport.levelOf(id);
-      if (supported === undefined) return `${memberName(id)} is not connected: start or remove that member`;
+      if (supported === undefined) return `${memberName(id)} ${ABSENT_MEMBER}`;
       if (supported < level) return `${memberName(id)} runs an older release`;
     }
     return undefined;

@@ -1,0 +1,19 @@
+/** The first use of a limit raises the feature level, which needs every member. */
+import { expect, it } from 'vitest';
+import { startCluster } from '../../fixture.js';
+
+it('a consumer with globalConcurrency waits for a member that is down, and then runs the jobs', async () => {
+  const cluster = await startCluster({ members: 3 });
+  const [member = expect.unreachable()] = cluster.members;
+  await member.crash();
+  await cluster.advance(5_000);
+  const queue = (await cluster.connect('a')).queue<string>('mail');
+  const events: unknown[] = [];
+  queue.process((job) => events.push(job.value), { globalConcurrency: 1 }).catch((error) => events.push(error));
+  await queue.add('first');
+  await cluster.advance(60_000);
+  expect(events).toEqual([]);
+  await member.restart();
+  await cluster.advance(30_000);
+  expect(events).toEqual(['first']);
+});
