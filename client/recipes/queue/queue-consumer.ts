@@ -15,7 +15,7 @@ import { QueueAcks } from './queue-acks.js';
 import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
 import { QueueRotation } from './queue-rotation.js';
 import { type Arrival, QueueSlots } from './queue-slots.js';
-import type { QueueStore } from './queue-store.js';
+import { frontPlace, type QueueStore } from './queue-store.js';
 import { QueueUpkeep } from './queue-upkeep.js';
 
 /** An attempt that has started, and whose end is not stored yet. */
@@ -62,6 +62,9 @@ export class QueueConsumer<Value> {
   /** True while the consumer withdraws its slots, and neither starts nor takes jobs. */
   #isPaused = false;
   #deferralsInARow = 0;
+  #takenJobs = 0;
+  /** The token of the last job that has started. The jobs that are handed back until the next start share it as their place. */
+  #returnToken: number | undefined;
 
   constructor(worker: Worker, store: QueueStore, settings: ConsumerSettings<Value>) {
     this.#worker = worker;
@@ -178,12 +181,15 @@ export class QueueConsumer<Value> {
 
   #begin(arrival: Arrival): Attempt<Value> {
     this.#slots.take(arrival);
-    return new Attempt(this.#attemptDeps, arrival.kv, arrival.job);
+    const { kv, job } = arrival;
+    const rank = (this.#takenJobs += 1);
+    return new Attempt(this.#attemptDeps, kv, job, () => frontPlace((this.#returnToken ??= kv.modRevision), rank));
   }
 
   #start(arrival: Arrival): Promise<unknown> {
     const worker = this.#worker;
     const attempt = this.#begin(arrival);
+    this.#returnToken = arrival.kv.modRevision;
     const onReturned = this.#countAsRunning(arrival);
     // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
     const running = worker.call(() => attempt.run(onReturned), attempt.task);

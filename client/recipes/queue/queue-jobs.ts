@@ -76,14 +76,15 @@ export class QueueJobs {
     return { ...stats, ready: ready + 1 };
   }
 
-  /** Moves a job to `place`. Returns false if there is no such job. */
+  /** Moves a job to the place that `placeOf` returns for its revision. Returns false if there is no such job. */
   requeue(
     wanted: WantedJob,
-    place: string,
+    placeOf: (revision: number) => string,
     change: (job: StoredJob) => StoredJob,
     options: CallOptions,
   ): Promise<boolean> {
-    return this.#replaceById(wanted, (job) => ({ ops: [this.#store.move(change(job), place)] }), options);
+    const move: Replace = (job, { modRevision }) => ({ ops: [this.#store.move(change(job), placeOf(modRevision))] });
+    return this.#replaceById(wanted, move, options);
   }
 
   /** Returns false if there is no such job. */

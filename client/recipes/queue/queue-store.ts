@@ -27,11 +27,19 @@ interface Admission {
 }
 
 export const BACK = 'ready/';
-/** Sorts before the positions in `ready/`, so an interrupted job runs before those that arrived after it. */
-export const FRONT = 'ready/+';
 
 /** How long a producer uses the time that it has fetched. */
 const FRESH_MS = 1_000;
+
+/**
+ * Returns a place before all ready jobs, so that an interrupted job runs before those that arrived after it. A job that was
+ * claimed at `token` was ahead of the jobs that had returned by then, so a higher token sorts first. `rank` orders the jobs
+ * that return together.
+ */
+export function frontPlace(token: number, rank = 0): string {
+  const [first, second] = [Number.MAX_SAFE_INTEGER - token, rank].map((part) => String(part).padStart(16, '0'));
+  return `${BACK}+-${first}-${second}-`;
+}
 
 export class QueueStore {
   readonly deps: WorkDeps;

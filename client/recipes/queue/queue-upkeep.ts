@@ -6,7 +6,7 @@ import type { KeyValue } from '../../wire/key-value.js';
 import { repairGroups } from './group-repair.js';
 import type { ConsumerSettings } from './queue-attempt.js';
 import { isUnchanged } from './queue-jobs.js';
-import { BACK, FRONT, type QueueStore } from './queue-store.js';
+import { BACK, frontPlace, type QueueStore } from './queue-store.js';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.js';
 
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
@@ -89,7 +89,8 @@ export class QueueUpkeep {
     const worker = this.#worker;
     const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
-    const { entries } = await worker.send((options) => kv.list({ prefix }, { ...options, keysOnly: true }));
+    const { entries, revision } = await worker.send((options) => kv.list({ prefix }, { ...options, keysOnly: true }));
+    const place = frontPlace(revision);
     const consumerOf = (key: string): string => this.#consumerKey(key.slice(prefix.length).split('/')[0] ?? '');
     const jobCounts = new Map<string, number>();
     for (const { key } of entries) jobCounts.set(consumerOf(key), (jobCounts.get(consumerOf(key)) ?? 0) + 1);
@@ -104,7 +105,7 @@ export class QueueUpkeep {
       const error =
         job.error ?? (losses < lossesMax ? undefined : `${losses} consumers were lost while they had the job`);
       // The consumer may be too new for the local list.
-      const isMoved = await this.#move([[active, { ...job, losses, error }]], FRONT, cmp(consumer).absent());
+      const isMoved = await this.#move([[active, { ...job, losses, error }]], place, cmp(consumer).absent());
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, error === undefined ? 'recovered' : 'dead');
     }
     // A consumer that has left may have raised the limit, or lost a job to an operator, without filling the free slots.

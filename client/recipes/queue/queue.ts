@@ -18,7 +18,7 @@ import type { Job } from './job.js';
 import { QueueConsumer } from './queue-consumer.js';
 import { QueueJobs, type QueueStats } from './queue-jobs.js';
 import { type NewJob, QueueProducer } from './queue-producer.js';
-import { BACK, FRONT, QueueStore } from './queue-store.js';
+import { BACK, frontPlace, QueueStore } from './queue-store.js';
 import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withRetries } from '../runtime/retry.js';
@@ -274,7 +274,7 @@ export class Queue<Input, Output = Input> {
   async retryDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.retryDeadLetter', options, CALL_OPTIONS);
     const restore = ({ groupId, payload }: StoredJob): StoredJob => ({ id, groupId, failures: 0, losses: 0, payload });
-    return this.#jobs.requeue({ id, state: 'dead' }, BACK, restore, options);
+    return this.#jobs.requeue({ id, state: 'dead' }, () => BACK, restore, options);
   }
 
   /** Deletes a dead letter, which frees its ID and unblocks its group. Returns false if there is none. */
@@ -289,7 +289,7 @@ export class Queue<Input, Output = Input> {
    */
   async release(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('queue.release', options, CALL_OPTIONS);
-    return this.#jobs.requeue({ id, state: 'active' }, FRONT, (job) => job, options);
+    return this.#jobs.requeue({ id, state: 'active' }, frontPlace, (job) => job, options);
   }
 
   /**
