@@ -52,6 +52,8 @@ export class QueueProducer {
   readonly #unconfirmed = new Map<string, Promise<void>>();
   /** Exists from the first call of a turn of the event loop until its end. */
   #batch: Batch | undefined;
+  /** Exists while calls are pending. `client.close` waits for `ended`, because a job may not have been sent yet. */
+  #pending: { count: number; readonly ended: Deferred<void> } | undefined;
 
   constructor(deps: WorkDeps) {
     this.#deps = deps;
@@ -71,8 +73,26 @@ export class QueueProducer {
     };
     // An invalid job can reject before its turn.
     if (group !== undefined) preparing.catch(() => undefined);
-    const { job, added } = await (group === undefined ? submit() : this.#turns.run(group, submit, left()));
-    return { id: job.id, added: await added.promise };
+    const release = this.#keepClientOpen();
+    try {
+      const { job, added } = await (group === undefined ? submit() : this.#turns.run(group, submit, left()));
+      return { id: job.id, added: await added.promise };
+    } finally {
+      release?.();
+    }
+  }
+
+  /** Returns the function that ends the wait of `client.close`. A call after the start of `close` does not extend it. */
+  #keepClientOpen(): (() => void) | undefined {
+    const { tasks } = this.#deps;
+    if (tasks.stopSignal.aborted) return undefined;
+    const pending = (this.#pending ??= { count: 0, ended: createDeferred<void>() });
+    if ((pending.count += 1) === 1) void tasks.track({}, pending.ended.promise);
+    return () => {
+      if ((pending.count -= 1) > 0) return;
+      this.#pending = undefined;
+      pending.ended.resolve();
+    };
   }
 
   /** Accepts the call, or returns the transaction that it must wait for. */
