@@ -52,7 +52,7 @@ const ACQUIRE = { ...CALL, ...LIFETIME, ...unset('lease priority lockDelay metad
 const RUN = { ...CALL, ...unset('lease stopTimeout') };
 const WORKER = { ...LIFETIME, ...unset('signal stopTimeout') };
 const TYPED = { value, codec: undefined };
-const JOB = { ...CALL, ...unset('id delay rerun') };
+const JOB = { ...CALL, ...unset('id group delay rerun') };
 const DAILY = { rule: '0 3 * * *', timezone: 'UTC' };
 const CRON = { ...DAILY, ...unset('dayFields missed startWithin overlap retries spread keep version stopTimeout ttl') };
 const ADMIN = { ...CALL, endpoint: undefined };
@@ -176,7 +176,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       config: ['k', value, { ...CALL, default: 1, codec: undefined }],
       registry: [name, {}],
       partitions: [name, { count: 1, ...unset('rebalanceDelay stopTimeout') }],
-      queue: [name, { ...TYPED, maxDepth: undefined }],
+      queue: [name, { ...TYPED, ...unset('maxDepth maxGroupDepth') }],
       feed: [name, { prefix: 'k' }],
       watch: [RANGE, WATCH],
       keyspace: [name, { ...TYPED, key: undefined }],
@@ -339,8 +339,15 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     calls: () => ({
       add: [1, JOB],
       addOp: [1, CALL],
-      process: [idle, { ...WORKER, ...unset('concurrency attempts backoff jobTimeout schemaTimeout') }],
-      stats: [CALL],
+      process: [
+        idle,
+        {
+          ...WORKER,
+          ...unset('concurrency globalConcurrency skipDeadLetters attempts backoff jobTimeout schemaTimeout'),
+        },
+      ],
+      stats: [{ ...CALL, group: undefined }],
+      cancelGroup: ['group', CALL],
       deadLetters: [CALL],
       retryDeadLetter: ['id', CALL],
       deleteDeadLetter: ['id', CALL],
