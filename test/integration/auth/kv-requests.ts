@@ -4,7 +4,9 @@
 import {
   AddRequest,
   ClaimRequest,
+  DispatchRequest,
   EnqueueRequest,
+  GroupEnqueueRequest,
   type Compare,
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
@@ -86,9 +88,13 @@ function operation(generator: ArgumentGenerator): RequestOp {
     }
     case 5: {
       const { key: prefix, lease } = put(generator);
-      return generator.flag()
-        ? { request: { $case: 'requestEnqueue', value: EnqueueRequest.create({ prefix }) } }
-        : { request: { $case: 'requestClaim', value: ClaimRequest.create({ prefix, lease }) } };
+      const request = generator.pick<RequestOp['request']>([
+        { $case: 'requestEnqueue', value: EnqueueRequest.create({ prefix }) },
+        { $case: 'requestGroupEnqueue', value: GroupEnqueueRequest.create({ prefix, maxGroupDepth: 1 }) },
+        { $case: 'requestDispatch', value: DispatchRequest.create({ prefix }) },
+        { $case: 'requestClaim', value: ClaimRequest.create({ prefix, lease }) },
+      ]);
+      return { request };
     }
     case 6: {
       const attempt = generator.attempt();

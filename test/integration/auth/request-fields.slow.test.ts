@@ -31,6 +31,8 @@ const SAMPLES: Readonly<Record<string, JsonObject>> = {
   AddRequest: { key: KEY },
   AppendRequest: { prefix: KEY },
   EnqueueRequest: { prefix: KEY },
+  GroupEnqueueRequest: { prefix: KEY },
+  DispatchRequest: { prefix: KEY },
   ClaimRequest: { prefix: KEY },
   ReleaseRequest: { name: KEY },
   AuthUserAddRequest: { name: 'a' },

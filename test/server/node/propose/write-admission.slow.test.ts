@@ -179,6 +179,8 @@ describe('memory-based admission control for writes', () => {
   it.each<TxnOp>([
     { kind: 'append', key: 'a', value: '', lease: 0n },
     { kind: 'enqueue', key: 'a', value: '', place: '', id: 'a', maxDepth: 1 },
+    { kind: 'enqueue', key: 'a', value: '{"group":"a",', place: '', id: 'a', maxDepth: 1 },
+    { kind: 'dispatch', key: 'a', limit: 1, group: '' },
     put('a'),
   ])('estimates the memory of many tiny $kind operations at less than a fixed multiple of their encoded size', (op) => {
     const command = txn(Array.from({ length: 1_000 }, () => op));
