@@ -65,9 +65,7 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
     measureRerun(op.key, op.isRerun === true ? op.value : rerunOf(store, op.key, dyingIdOf(op)), size) ??
     (groupOf(store, op.value) === undefined ? undefined : measure(op.key, 0, size)) ??
     // The next job of a group moves up, and another job can get a slot.
-    ((op.maxDepth === 0 || op.isRerun === true) && isRestricted(store, op.key)
-      ? measureJobs(op.key, 2, size)
-      : undefined),
+    (movesOtherJobs(op, store) ? measureJobs(op.key, 2, size) : undefined),
   execute(op, writer) {
     const { key: prefix, value, id, place } = op;
     const queue = new QueueWriter(writer, prefix);
@@ -259,9 +257,10 @@ function checkGroupDepth(op: EnqueueOp, view: OpView, queueDepth: number): Refus
   );
 }
 
-function isRestricted(store: Store, prefix: ByteString): boolean {
+/** Whether `op` stores a job again, or replaces a dead letter. */
+function movesOtherJobs({ key: prefix, id, maxDepth, isRerun }: EnqueueOp, store: Store): boolean {
   if (store.level < GROUP_LEVEL) return false;
-  return store.live(`${prefix}limit`) !== undefined || store.countLive(prefixKeyRange(`${prefix}heads/`)) > 0;
+  return maxDepth === 0 || (isRerun === true && store.countLive(prefixKeyRange(`${prefix}dead/${id}/`)) > 0);
 }
 
 /** Rejects a transaction that also writes a key of one of its queues, because that write could not be validated. */
