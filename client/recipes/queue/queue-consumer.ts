@@ -244,7 +244,7 @@ export class QueueConsumer<Value> {
   /** Withdraws `slots`, and hands back the jobs that have not started, except for those that `keep` selects. */
   async #handBackAll(
     slots: readonly number[] = [...this.#slots.open],
-    keep = (_: readonly Arrival[]): readonly Arrival[] => [],
+    keep: (arrivals: readonly Arrival[]) => readonly Arrival[] = () => [],
   ): Promise<readonly Arrival[]> {
     // The acknowledgements that are not sent yet can take further jobs.
     this.#attemptDeps.acks.flush();
