@@ -60,7 +60,19 @@ const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
 /** The status of a request that the cluster rejected for another reason. */
 const REJECTED = 422;
 /** The parameters that the audit log records. The new value of a key may be a secret, so it is not among them. */
-const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'error', 'token', 'revision', 'source'];
+const TARGET_PARAMS = [
+  'key',
+  'name',
+  'namespace',
+  'member',
+  'lease',
+  'job',
+  'group',
+  'error',
+  'token',
+  'revision',
+  'source',
+];
 const NAMESPACED = ['schedules', 'services', 'partitions', 'work-sets', 'queues', 'feeds'];
 
 export const view: ConsoleApi['view'] = async (name, params, access) => {

@@ -1,22 +1,27 @@
-/** The screen of one work queue, and the actions on its jobs. */
+/** The screen of one work queue or of one of its groups, and the actions on their jobs. */
 import {
+  cancelGroup,
   type DeadLetterRepair,
   escapeMultiline,
   Failure,
   findJob,
+  type GroupInfo,
   type JobInfo,
+  oneLine,
   payloadText,
   pluralize,
   type QueueDetails,
   queueOf,
   queues,
   readDeadLetters,
+  readGroup,
   readJobSource,
   readQueueDetails,
   repairDeadLetters,
+  type Scope,
   withRecipe,
 } from '../../ctl/inspect/index.js';
-import type { Action, Block, Cell } from '../protocol.js';
+import type { Action, Block, Cell, Screen } from '../protocol.js';
 import { buttons, code, duration, facts, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
 import type { Act, Request, View } from './request.js';
 import { leaseLink, problems, truncation } from './work.js';
@@ -24,26 +29,35 @@ import { leaseLink, problems, truncation } from './work.js';
 /** The most dead letters that one action retries or discards, so that it ends within the time limit of a request. */
 const REPAIRS_MAX = 500;
 const PAYLOAD_CELL_LENGTH = 120;
+/** Each refresh lists the groups, so a queue with many of them is refreshed less often. */
+const MANY_GROUPS = { count: 1_000, refreshMs: 15_000 } as const;
 
 export const queue: View = (request) =>
   withRecipe(request.cluster, queues, request.required('name'), async (info, scope) => {
     const screen = {
       title: request.text('name'),
       parents: [{ text: 'Queues', to: request.to('queues') }],
-      filters: [{ name: 'search', label: 'Job ID' }],
+      filters: [
+        { name: 'search', label: 'Job ID' },
+        { name: 'group', label: 'Group' },
+      ],
     };
     const id = request.text('search');
+    const group = request.text('group') || undefined;
     if (id !== '') {
-      const { job, gap } = await findJob(await readJobSource(scope, info.name), id);
+      const { job, gap } = await findJob(await readJobSource(scope, info.name), id, group);
       // A search reads the queue's jobs, so the page does not repeat it.
       return { ...screen, refreshMs: 0, blocks: job === undefined ? [notFound(id, gap)] : jobBlocks(request, job) };
     }
-    const { ready, delayed, active, dead, consumers } = info.stats;
+    if (group !== undefined) return { ...screen, ...(await groupScreen(request, scope, info.name, group)) };
+    const { ready, delayed, active, dead } = info.stats;
     const from = request.number('from', 0);
     const [details, letters] = await Promise.all([
       readQueueDetails(scope, info),
       readDeadLetters(scope, info.name, PAGE_ROWS, from),
     ]);
+    const { groups } = details;
+    const consumers = info.stats.consumers - details.consumers.filter(({ isExcluded }) => isExcluded).length;
     const deadLetters = table({
       title: 'Dead letters',
       rows: letters,
@@ -52,13 +66,15 @@ export const queue: View = (request) =>
       empty: 'No job has used up its attempts.',
       columns: {
         Job: (letter) => jobLink(request, letter.id),
+        ...groupColumn(request, letters),
         Attempts: ({ attempts }) => attempts,
         Error: ({ error }) => error,
-        Actions: (letter) => buttons(...jobActions(request, { id: letter.id, state: 'dead' })),
+        Actions: (letter) => buttons(...jobActions(request, { ...letter, state: 'dead' })),
       },
     });
     return {
       ...screen,
+      ...(groups.count > MANY_GROUPS.count && { refreshMs: MANY_GROUPS.refreshMs }),
       actions: dead === 0 ? [] : bulkActions(request, dead),
       blocks: [
         facts({
@@ -67,7 +83,10 @@ export const queue: View = (request) =>
           Delayed: delayed,
           'Dead letters': problems(dead),
           Consumers: consumers === 0 && ready + active > 0 ? state('warning', 'none') : consumers,
+          'Limit (globalConcurrency)': details.globalConcurrency,
+          ...(groups.count > 0 && { Groups: groups.count, 'Blocked groups': problems(groups.blockedCount) }),
         }),
+        ...groupTables(request, details),
         activeTable(request, details),
         ...errorTables(request, details),
         waitingTable(request, details),
@@ -79,8 +98,72 @@ export const queue: View = (request) =>
     };
   });
 
-const jobLink = (request: Request, id: string | undefined): Cell =>
-  id === undefined ? 'not a job' : code(id, request.to('queue', { name: request.text('name'), search: id }));
+async function groupScreen(
+  request: Request,
+  scope: Scope,
+  name: string,
+  group: string,
+): Promise<Pick<Screen, 'blocks' | 'actions' | 'refreshMs'>> {
+  const source = await readJobSource(scope, name);
+  const { stats, head, waitingJobs } = await readGroup(source, group);
+  const { ready, delayed, active, dead } = stats;
+  const jobs = head === undefined ? waitingJobs : [head, ...waitingJobs];
+  const jobTable = table({
+    title: 'The head and the next jobs',
+    rows: jobs,
+    id: ({ token, id }) => `${token} ${id}`,
+    empty: 'The group has only jobs with a delay, or skipped dead letters.',
+    columns: {
+      Job: (job) => jobLink(request, job.id, group),
+      State: stateCell,
+      Age: ({ ageMs }) => duration(ageMs),
+      Reason: ({ reason }) => reason,
+      Payload: payloadCell,
+      Actions: (job) => buttons(...jobActions(request, job)),
+    },
+  });
+  return {
+    ...(source.groupCount > MANY_GROUPS.count && { refreshMs: MANY_GROUPS.refreshMs }),
+    actions: [cancelGroupAction(request, group)],
+    blocks: [
+      facts({
+        Group: code(oneLine(group)),
+        Active: active,
+        Ready: ready,
+        Delayed: delayed,
+        'Dead letters': problems(dead),
+      }),
+      jobTable,
+    ],
+  };
+}
+
+/** With its group, a job is found even behind many waiting jobs of other groups. */
+function jobLink(request: Request, id: string | undefined, group?: string): Cell {
+  if (id === undefined) return 'not a job';
+  return code(
+    id,
+    request.to('queue', { name: request.text('name'), search: id, ...(group !== undefined && { group }) }),
+  );
+}
+
+function groupLink(request: Request, group: string | undefined): Cell | undefined {
+  if (group === undefined) return undefined;
+  return code(oneLine(group), request.to('queue', { name: request.text('name'), group }));
+}
+
+type Grouped = { readonly group?: string | undefined };
+
+/** Returns no column if no row has a group. */
+function groupColumn(request: Request, rows: readonly Grouped[]): Record<string, (row: Grouped) => Cell | undefined> {
+  return rows.some(({ group }) => group !== undefined) ? { Group: ({ group }) => groupLink(request, group) } : {};
+}
+
+function stateCell(job: JobInfo): Cell {
+  if (job.blocksGroup) return state('warning', 'dead, and blocks its group');
+  return job.isClaimedAhead ? 'claimed ahead: may not have started' : job.state;
+}
+
 const payloadCell = (job: JobInfo): Cell => code(payloadText(job, PAYLOAD_CELL_LENGTH));
 const dueCell = ({ dueAt }: JobInfo): Cell | undefined => (dueAt === undefined ? undefined : { at: Date.parse(dueAt) });
 const rerunCell = ({ hasRerun }: JobInfo): Cell | undefined => (hasRerun ? 'pending' : undefined);
@@ -101,7 +184,8 @@ function jobBlocks(request: Request, job: JobInfo): readonly Block[] {
   return [
     facts({
       Job: code(job.id ?? ''),
-      State: job.state,
+      State: stateCell(job),
+      Group: groupLink(request, job.group),
       Age: duration(job.ageMs),
       Attempt: job.attempt,
       Consumer: consumerCell(job),
@@ -114,6 +198,43 @@ function jobBlocks(request: Request, job: JobInfo): readonly Block[] {
   ];
 }
 
+function groupTables(request: Request, { groups }: QueueDetails): readonly Block[] {
+  const shared = {
+    Group: ({ name }: GroupInfo) => groupLink(request, name),
+    Waiting: ({ waiting }: GroupInfo) => waiting,
+  };
+  const blocked = table({
+    title: `Blocked groups${firstOf(groups.blocked.length, groups.blockedCount)}`,
+    rows: groups.blocked,
+    id: ({ name }) => name,
+    empty: 'No group is blocked.',
+    columns: {
+      ...shared,
+      'Dead letter': ({ head }) => head && jobLink(request, head.id, head.group),
+      Age: ({ head }) => duration(head?.ageMs),
+      Error: ({ head }) => head?.reason,
+      Actions: ({ name, head }) =>
+        buttons(...(head ? jobActions(request, head) : []), cancelGroupAction(request, name)),
+    },
+  });
+  const deepest = table({
+    title: 'Deepest groups',
+    rows: groups.deepest,
+    id: ({ name }) => name,
+    empty: 'No job waits for its group.',
+    columns: {
+      ...shared,
+      Head: ({ head }) => head?.reason ?? 'active or ready',
+      Actions: ({ name }) => buttons(cancelGroupAction(request, name)),
+    },
+  });
+  return [
+    ...(groups.blocked.length === 0 ? [] : [blocked]),
+    ...(groups.deepest.length === 0 ? [] : [deepest]),
+    ...(groups.gap === undefined ? [] : [notice('neutral', `Groups may be missing: ${groups.gap}.`)]),
+  ];
+}
+
 function activeTable(request: Request, { activeJobs, stats }: QueueDetails): Block {
   return table({
     title: `Active jobs${firstOf(activeJobs.length, stats.active)}`,
@@ -122,6 +243,8 @@ function activeTable(request: Request, { activeJobs, stats }: QueueDetails): Blo
     empty: 'No job is running.',
     columns: {
       Job: ({ id }) => jobLink(request, id),
+      ...groupColumn(request, activeJobs),
+      ...(activeJobs.some(({ isClaimedAhead }) => isClaimedAhead) && { State: stateCell }),
       Age: ({ ageMs }) => duration(ageMs),
       Consumer: consumerCell,
       Attempt: ({ attempt }) => attempt,
@@ -140,7 +263,8 @@ function waitingTable(request: Request, { waitingJobs, stats }: QueueDetails): B
     id: ({ token, id }) => `${token} ${id}`,
     empty: 'No job is waiting.',
     columns: {
-      Job: ({ id }) => jobLink(request, id),
+      Job: ({ id, group }) => jobLink(request, id, group),
+      ...groupColumn(request, waitingJobs),
       Age: ({ ageMs }) => duration(ageMs),
       Reason: ({ reason }) => reason,
       Due: dueCell,
@@ -185,7 +309,10 @@ function consumerTable(request: Request, { consumers }: QueueDetails): Block {
     empty: 'The queue has no consumer.',
     columns: {
       Consumer: ({ name = '' }) => code(name),
-      State: ({ isStopping }) => (isStopping ? 'stopping' : 'running'),
+      State: ({ isStopping, isExcluded }) => {
+        if (isExcluded) return state('warning', 'older than 0.11.0: gets no job');
+        return isStopping ? 'stopping' : 'running';
+      },
       Concurrency: ({ concurrency }) => concurrency,
       Lease: ({ lease }) => leaseLink(lease),
     },
@@ -196,7 +323,7 @@ function argsOf(request: Request, more: Action['args']): Action['args'] {
   return { name: request.text('name'), namespace: request.cluster.namespace, ...more };
 }
 
-function jobActions(request: Request, job: Pick<JobInfo, 'id' | 'state'>): readonly Action[] {
+function jobActions(request: Request, job: Pick<JobInfo, 'id' | 'state'> & Grouped): readonly Action[] {
   if (job.id === undefined) return [];
   const action = (name: string, label: string, consequence: string): Action => ({
     name,
@@ -210,10 +337,24 @@ function jobActions(request: Request, job: Pick<JobInfo, 'id' | 'state'>): reado
     return [action('release-job', 'Release', consequence)];
   }
   if (job.state !== 'dead') return [];
+  const ifBlocking = (effect: string): string => (job.group === undefined ? '' : ` If it blocks its group, ${effect}.`);
+  const retried = 'The job goes to the end of the queue, with all its attempts restored.';
+  const discarded = 'The job and its payload are deleted.';
   return [
-    action('retry-dead-letter', 'Retry', 'The job goes to the end of the queue, with all its attempts restored.'),
-    action('discard-dead-letter', 'Discard', 'The job and its payload are deleted.'),
+    action('retry-dead-letter', 'Retry', retried + ifBlocking("it runs before the group's other jobs")),
+    action('discard-dead-letter', 'Discard', discarded + ifBlocking('the group continues without it')),
   ];
+}
+
+function cancelGroupAction(request: Request, group: string): Action {
+  return {
+    name: 'cancel-group',
+    label: 'Empty group',
+    args: argsOf(request, { group }),
+    question: `Delete all jobs of the group ${oneLine(JSON.stringify(group))}?`,
+    consequence: 'The jobs and dead letters of the group are deleted, and a running attempt is fenced.',
+    typed: request.text('name'),
+  };
 }
 
 /** Returns the actions on all dead letters, or on those with one `error`. `count` is undefined if it is unknown. */
@@ -269,10 +410,17 @@ const releaseJob: Act = (request) =>
     return { done: `The job ${id} was released.` };
   });
 
+const emptyGroup: Act = (request) =>
+  withRecipe(request.cluster, queues, request.required('name'), async ({ name }, scope) => {
+    const count = await cancelGroup(scope, name, request.required('group'));
+    return { done: `Deleted ${pluralize(count, 'job')}.`, to: request.to('queue', { name: request.text('name') }) };
+  });
+
 export const QUEUE_ACTIONS: readonly (readonly [name: string, act: Act])[] = [
   ['retry-dead-letter', repairOne('retryDeadLetter', 'is in the queue again')],
   ['discard-dead-letter', repairOne('deleteDeadLetter', 'was discarded')],
   ['retry-dead-letters', repairAll('retryDeadLetter', 'Retried')],
   ['discard-dead-letters', repairAll('deleteDeadLetter', 'Discarded')],
   ['release-job', releaseJob],
+  ['cancel-group', emptyGroup],
 ];

@@ -1,16 +1,18 @@
 /** The `queues` commands, which show work queues and change their jobs. */
+import type { DeadLetter } from '@quorate/client';
 import {
   type ErrorGroup,
   findJob,
   type JobInfo,
   payloadText,
   type QueueConsumer,
+  queueOf,
   readJobSource,
 } from '../inspect/jobs.js';
+import { cancelGroup, type GroupInfo, readGroup } from '../inspect/queue-groups.js';
 import {
   type DeadLetterRepair,
   type QueueInfo,
-  queueOf,
   queues,
   readDeadLetters,
   readQueueDetails,
@@ -20,6 +22,7 @@ import {
 import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
+import { JOB_STATES } from '#common/recipes/queue.js';
 import { oneLine } from '#common/control-characters.js';
 import { jsonBytes, pluralize } from '../output/text.js';
 import { doneView, listView, rawLines } from '../output/view.js';
@@ -35,29 +38,41 @@ export const list: Command = listCommand(
   STATS.map((stat) => ({ title: stat.toUpperCase(), of: ({ stats }: QueueInfo) => stats[stat] })),
 );
 
+/** An optional column is omitted if all its cells are empty. */
+type QueueColumn<Row> = Column<Row> & { readonly isOptional?: true };
+
+const optional = <Row>(title: string, of: Column<Row>['of']): QueueColumn<Row> => ({ title, of, isOptional: true });
+
 const consumerColumns: readonly Column<QueueConsumer>[] = [
   { title: 'CONSUMER', of: ({ name }) => name },
   { title: 'LEASE', of: ({ lease }) => lease },
   { title: 'CONCURRENCY', of: ({ concurrency }) => concurrency },
+  optional('NOTE', ({ isExcluded }) => (isExcluded ? 'older than 0.11.0: gets no job' : undefined)),
 ];
 
 const idOf = ({ id }: JobInfo): string => id ?? '(not a job)';
 const ageOf = ({ ageMs }: JobInfo): string | undefined => (ageMs === undefined ? undefined : formatDuration(ageMs));
 const payloadColumn: Column<JobInfo> = { title: 'PAYLOAD', of: (one) => payloadText(one, PAYLOAD_COLUMN_LENGTH) };
+const groupColumn = optional<JobInfo>('GROUP', (job) => job.group);
+const aheadNote = (job: JobInfo): string | undefined => job.isClaimedAhead && 'claimed ahead: may not have started';
 const jobJson = (one: JobInfo): object => ({ ...one, payload: jsonBytes(one.payload) });
+const groupJson = (one: GroupInfo): object => ({ ...one, head: one.head && jobJson(one.head) });
 
 const activeColumns: readonly Column<JobInfo>[] = [
   { title: 'ACTIVE JOB', of: idOf },
+  groupColumn,
   { title: 'AGE', of: ageOf },
   { title: 'CONSUMER', of: ({ consumer, reason }) => consumer ?? reason },
   { title: 'LEASE', of: ({ lease }) => lease },
   { title: 'ATTEMPT', of: ({ attempt }) => attempt },
   { title: 'TOKEN', of: ({ token }) => token },
+  optional('NOTE', aheadNote),
   payloadColumn,
 ];
 
 const waitingColumns: readonly Column<JobInfo>[] = [
   { title: 'WAITING JOB', of: idOf },
+  groupColumn,
   { title: 'AGE', of: ageOf },
   { title: 'REASON', of: ({ reason }) => reason },
   { title: 'DUE', of: ({ dueAt }) => dueAt },
@@ -69,17 +84,60 @@ const errorColumns: readonly Column<ErrorGroup>[] = [
   { title: 'ERROR', of: ({ error }) => error },
 ];
 
-const gridOf = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): readonly string[] =>
-  rows.length === 0 ? [] : [grid(columns, rows)];
+const blockedColumns: readonly Column<GroupInfo>[] = [
+  { title: 'BLOCKED GROUP', of: ({ name }) => name },
+  { title: 'WAITING', of: ({ waiting }) => waiting },
+  { title: 'DEAD LETTER', of: ({ head }) => head && idOf(head) },
+  { title: 'AGE', of: ({ head }) => head && ageOf(head) },
+  { title: 'ERROR', of: ({ head }) => head?.reason },
+];
+
+const deepestColumns: readonly Column<GroupInfo>[] = [
+  { title: 'DEEPEST GROUP', of: ({ name }) => name },
+  { title: 'WAITING', of: ({ waiting }) => waiting },
+  optional('HEAD', ({ head }) => head && `${idOf(head)}: ${head.reason}`),
+];
+
+function gridOf<Row>(columns: readonly QueueColumn<Row>[], rows: readonly Row[]): readonly string[] {
+  const shown = columns.filter(({ isOptional, of }) => !isOptional || rows.some((row) => of(row) !== undefined));
+  return rows.length === 0 ? [] : [grid(shown, rows)];
+}
+
+function jobFacts(job: JobInfo): string {
+  return pairs([
+    ['id', idOf(job)],
+    ['state', job.state],
+    ['group', job.group],
+    ['age', ageOf(job)],
+    ['attempt', job.attempt?.toString()],
+    ['consumer', job.consumer],
+    ['lease', job.lease],
+    [job.state === 'dead' ? 'error' : 'reason', job.reason],
+    ['note', job.blocksGroup ? 'blocks its group' : aheadNote(job)],
+    ['due', job.dueAt],
+    ['rerun', job.hasRerun ? 'pending' : undefined],
+    ['payload', payloadText(job)],
+  ]);
+}
 
 export const show: Command = namedCommand(queues, async (info, scope, { output }) => {
   const details = await readQueueDetails(scope, info);
-  const { name, stats, consumers, activeJobs, waitingJobs, errors, reruns } = details;
+  const { name, stats, globalConcurrency, groups, consumers, activeJobs, waitingJobs, errors, reruns } = details;
   const grouped = errors.reduce((sum, { count }) => sum + count, 0);
   if (grouped > 0 && grouped < stats.dead)
     output.note(`the errors are those of ${grouped} of ${stats.dead} dead letters`);
+  if (groups.gap !== undefined) output.note(groups.gap);
+  if (groups.blocked.length < groups.blockedCount)
+    output.note(`showing the deepest ${groups.blocked.length} of ${groups.blockedCount} blocked groups`);
   const parts = [
-    pairs([['name', name], ...STATS.map((stat) => [stat, `${stats[stat]}`] as const)]),
+    pairs([
+      ['name', name],
+      ...STATS.map((stat) => [stat, `${stats[stat]}`] as const),
+      ['limit', globalConcurrency === undefined ? undefined : `${globalConcurrency} (globalConcurrency)`],
+      ['groups', groups.count === 0 ? undefined : `${groups.count} (${groups.blockedCount} blocked)`],
+    ]),
+    ...gridOf(blockedColumns, groups.blocked),
+    ...gridOf(deepestColumns, groups.deepest),
     ...gridOf(activeColumns, activeJobs),
     ...gridOf(errorColumns, errors),
     ...gridOf(waitingColumns, waitingJobs),
@@ -87,32 +145,43 @@ export const show: Command = namedCommand(queues, async (info, scope, { output }
     ...gridOf(consumerColumns, consumers),
   ];
   return {
-    json: { ...details, activeJobs: activeJobs.map(jobJson), waitingJobs: waitingJobs.map(jobJson) },
+    json: {
+      ...details,
+      groups: { ...groups, blocked: groups.blocked.map(groupJson), deepest: groups.deepest.map(groupJson) },
+      activeJobs: activeJobs.map(jobJson),
+      waitingJobs: waitingJobs.map(jobJson),
+    },
     text: () => parts.join('\n\n'),
     raw: () => rawLines(STATS.map((stat) => `${stat} ${stats[stat]}`)),
     note: truncationNote(details),
   };
 });
 
-export const find: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''] }) => {
-  const { job, gap } = await findJob(await readJobSource(scope, name), id);
+export const group: Command = namedCommand(queues, async (queue, scope, { args: [, name = ''] }) => {
+  const { stats, head, waitingJobs } = await readGroup(await readJobSource(scope, queue.name), name);
+  const counts = JOB_STATES.map((stat) => [stat, `${stats[stat]}`] as const);
+  const parts = [
+    pairs([['group', name], ...counts]),
+    ...(head === undefined ? [] : [`HEAD\n${jobFacts(head)}`]),
+    ...gridOf(
+      waitingColumns.filter((column) => column !== groupColumn),
+      waitingJobs,
+    ),
+  ];
+  return {
+    json: { name, stats, head: head && jobJson(head), waitingJobs: waitingJobs.map(jobJson) },
+    text: () => parts.join('\n\n'),
+    raw: () => rawLines(counts.map((count) => count.join(' '))),
+  };
+});
+
+export const find: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''], opts }) => {
+  const { job, gap } = await findJob(await readJobSource(scope, name), id, opts.text('group'));
   if (job === undefined) {
     const missing = `no job ${JSON.stringify(id)} was found in the queue ${JSON.stringify(name)}`;
     throw gap === undefined ? new Failure('notFound', missing) : new Failure('failed', `${missing}, but ${gap}`);
   }
-  const facts = pairs([
-    ['id', id],
-    ['state', job.state],
-    ['age', ageOf(job)],
-    ['attempt', job.attempt?.toString()],
-    ['consumer', job.consumer],
-    ['lease', job.lease],
-    [job.state === 'dead' ? 'error' : 'reason', job.reason],
-    ['due', job.dueAt],
-    ['rerun', job.hasRerun ? 'pending' : undefined],
-    ['payload', payloadText(job)],
-  ]);
-  return doneView(facts, jobJson(job), job.state);
+  return doneView(jobFacts(job), jobJson(job), job.state);
 });
 
 export const dead: Command = namedCommand(queues, async ({ name, stats }, scope, { opts, output }) => {
@@ -123,6 +192,7 @@ export const dead: Command = namedCommand(queues, async ({ name, stats }, scope,
     rows,
     columns: [
       { title: 'ID', of: ({ id }) => id },
+      ...(rows.some((row) => row.group !== undefined) ? [{ title: 'GROUP', of: (row: DeadLetter) => row.group }] : []),
       { title: 'ATTEMPTS', of: ({ attempts }) => attempts },
       { title: 'ERROR', of: ({ error }) => error },
     ],
@@ -176,6 +246,12 @@ function jobCommand(method: 'release' | 'cancel', verb: string, noun: string): C
     return doneView(oneLine(`${verb} the job ${id} of ${name}`), { [verb]: id });
   });
 }
+
+export const emptyGroup: Command = namedCommand(queues, async (queue, scope, { args: [, name = ''] }) => {
+  const jobs = await cancelGroup(scope, queue.name, name);
+  const text = `canceled ${pluralize(jobs, 'job')} of the group ${JSON.stringify(name)} of ${queue.name}`;
+  return doneView(oneLine(text), { group: name, canceled: jobs }, `${jobs}`);
+});
 
 export const remove: Command = namedCommand(queues, async ({ name, stats }, scope) => {
   await removeQueue(scope, name);

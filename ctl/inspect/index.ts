@@ -38,7 +38,7 @@ export {
   readGrantPage,
   splitFullName,
 } from './grants.js';
-export { findJob, type JobInfo, payloadText, readJobSource } from './jobs.js';
+export { findJob, type JobInfo, payloadText, queueOf, readJobSource } from './jobs.js';
 export { type Change, readHistory } from './key-history.js';
 export { listDir } from './key-tree.js';
 export { type Group, readUsage, shareText, type Size } from './key-usage.js';
@@ -46,10 +46,10 @@ export { type Entry, readRange } from './keys.js';
 export { parseLeaseId } from './leases.js';
 export { findMember } from './members.js';
 export { partitionSets, rangesText } from './partitions.js';
+export { cancelGroup, type GroupInfo, readGroup } from './queue-groups.js';
 export {
   type DeadLetterRepair,
   type QueueDetails,
-  queueOf,
   queues,
   readDeadLetters,
   readQueueDetails,

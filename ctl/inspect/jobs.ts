@@ -1,10 +1,21 @@
 /** Reads the jobs of a work queue: what runs, what waits and why, and the errors of its dead letters. */
+import type { Queue, StandardSchema } from '@quorate/client';
 import { isName } from '#common/recipes/fields.js';
-import { decodeConsumer, ERROR_LENGTH_MAX, type JobState, queueKeys, tryDecodeJob } from '#common/recipes/queue.js';
+import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup } from '#common/recipes/queue-groups.js';
+import {
+  decodeConsumer,
+  ERROR_LENGTH_MAX,
+  FIRST_AHEAD_SLOT,
+  type JobState,
+  queueKeys,
+  slotOf,
+  type StoredJob,
+  tryDecodeJob,
+} from '#common/recipes/queue.js';
 import { usageError } from '../core/failure.js';
 import { formatBytes, formatSize, pluralize, tryDecodeUtf8 } from '../output/text.js';
 import { type Entry, readRange } from './keys.js';
-import { BOUNDLESS, keyAfter, singleKey } from './ranges.js';
+import { BOUNDLESS, keyAfter, prefixRange, singleKey } from './ranges.js';
 import { readUnder, type Scope } from './recipes.js';
 import { readRevisionAges } from './stuck.js';
 
@@ -14,19 +25,33 @@ export interface QueueConsumer {
   readonly lease: string;
   readonly concurrency: number;
   readonly isStopping: boolean;
+  /** True for a consumer of a release before 0.11.0 while the queue has groups or a limit. It gets no job. */
+  readonly isExcluded: boolean;
 }
+
+/** A `waiting` job is behind the head of its group. The counts of a queue include it in `ready`. */
+type JobPlace = JobState | 'waiting';
 
 /** The queue whose jobs are read. */
 export interface JobSource {
   readonly scope: Scope;
   readonly name: string;
   readonly consumers: readonly QueueConsumer[];
+  /** The queue's `globalConcurrency`. */
+  readonly limit: number | undefined;
+  readonly activeCount: number;
+  readonly groupCount: number;
 }
 
 export interface JobInfo {
   /** Undefined, like `attempt`, if the stored value is not a job. */
   readonly id: string | undefined;
-  readonly state: JobState;
+  readonly state: JobPlace;
+  readonly group: string | undefined;
+  /** Set for a dead letter that is the head of its group. */
+  readonly blocksGroup: true | undefined;
+  /** Set for an active job beyond its consumer's `concurrency`. The job may not have started. */
+  readonly isClaimedAhead: true | undefined;
   /** The number of the running or next attempt. For a dead letter, that of the last one. */
   readonly attempt: number | undefined;
   /** The revision at which the job entered its state. For an active job, this is the fencing token. */
@@ -66,17 +91,46 @@ const PAGE_KEYS_MAX = 100;
 const LIST_BYTES_MAX = 16 * MIB;
 const GROUPED: Budget = { keys: 1_000, bytes: 4 * MIB };
 const RERUNS: Budget = { keys: 1_000, bytes: MIB };
-/** The limits of a search, for each of the states active, delayed and ready. */
+/** The limits of a search, for each of the states active, delayed, waiting and ready. */
 const SEARCHED: Budget = { keys: 20_000, bytes: 8 * MIB };
+const LIMIT = /^\d{1,15}$/;
+const ANY_JOB: StandardSchema = { '~standard': { version: 1, vendor: 'quoratectl', validate: (value) => ({ value }) } };
+
+export async function queueOf(scope: Scope, name: string): Promise<Queue<unknown>> {
+  return (await scope.client()).queue(name, { value: ANY_JOB });
+}
+
+/** Throws a usage error if no job can have this group. */
+export function checkedGroupId(group: string): string {
+  if (isGroup(group)) return groupIdOf(group);
+  throw usageError(`${JSON.stringify(group)} is not the name of a group, which has 1 to ${GROUP_BYTES_MAX} bytes`);
+}
+
+export async function countUnder({ admin, namespace }: Scope, prefix: string): Promise<number> {
+  return (await readRange(admin, prefixRange(Buffer.from(prefix)), { namespace, countOnly: true })).count;
+}
+
+async function readKey({ admin, namespace }: Scope, key: string): Promise<Entry | undefined> {
+  return (await readRange(admin, singleKey(Buffer.from(key)), { namespace })).entries[0];
+}
 
 export async function readJobSource(scope: Scope, name: string): Promise<JobSource & { readonly more: boolean }> {
-  const { entries, more } = await readUnder(scope, queueKeys(name).consumers);
+  const keys = queueKeys(name);
+  const [{ entries, more }, storedLimit, activeCount, groupCount] = await Promise.all([
+    readUnder(scope, keys.consumers),
+    readKey(scope, keys.limit),
+    countUnder(scope, keys.active),
+    countUnder(scope, keys.heads),
+  ]);
+  const limitText = storedLimit?.value.toString() ?? '';
+  const limit = LIMIT.test(limitText) ? Number(limitText) : undefined;
   const consumers = entries.flatMap(({ value, lease }) => {
     const record = decodeConsumer(value.toString());
     if (lease === undefined || record === undefined) return [];
-    return [{ name: record.name, lease, concurrency: record.concurrency, isStopping: record.stopping }];
+    const isExcluded = !record.supportsGroups && (limit !== undefined || groupCount > 0);
+    return [{ name: record.name, lease, concurrency: record.concurrency, isStopping: record.stopping, isExcluded }];
   });
-  return { scope, name, consumers, more };
+  return { scope, name, consumers, limit, activeCount, groupCount, more };
 }
 
 /** Formats up to `length` characters of a payload, followed by its size if it is cut. */
@@ -86,7 +140,10 @@ export function payloadText({ payload, payloadBytes }: JobInfo, length = Infinit
   return isWhole ? text : `${text.slice(0, length)}... (${formatSize(payloadBytes)})`;
 }
 
-/** Passes the keys under `prefix` to `visit` until it returns true. Returns false if the budget ended the scan. */
+/**
+ * Passes the keys under `prefix`, without that prefix, to `visit` until it returns true. Returns false if the budget
+ * ended the scan.
+ */
 async function scan(
   { admin, namespace }: Scope,
   prefix: string,
@@ -111,37 +168,85 @@ async function scan(
   return false;
 }
 
-/** Returns the first `max` jobs in a state, or fewer if they are large. */
+/** Returns the first `max` jobs in a state, or fewer if they are large. `directory` narrows the state's keys. */
 export async function readJobs(
   source: JobSource,
-  state: JobState,
+  state: JobPlace,
   max: number,
+  directory = '',
 ): Promise<{ readonly jobs: readonly JobInfo[]; readonly more: boolean }> {
   const entries: Entry[] = [];
   const budget = { keys: max, bytes: LIST_BYTES_MAX };
-  const isAll = await scan(source.scope, queueKeys(source.name)[state], budget, (entry) => void entries.push(entry));
-  return { jobs: await describeJobs(source, state, entries), more: !isAll };
+  const prefix = queueKeys(source.name)[state] + directory;
+  const isAll = await scan(source.scope, prefix, budget, (entry) => void entries.push(entry));
+  return { jobs: await describeJobs(source, state, prefix, entries), more: !isAll };
 }
 
-/** Searches for a job. Only dead letters are stored by ID, so `gap` is set if the search has ended at its limit. */
+/**
+ * Searches for a job. Only dead letters are stored by ID, so `gap` is set if the search has ended at its limit. With a
+ * `group`, the search skips the waiting jobs of the other groups.
+ */
 export async function findJob(
   source: JobSource,
   id: string,
+  group?: string,
 ): Promise<{ readonly job: JobInfo | undefined; readonly gap: string | undefined }> {
   if (!isName(id))
     throw usageError(`${JSON.stringify(id)} is not the ID of a job, which has 1 to 128 bytes and no slash`);
   const keys = queueKeys(source.name);
+  const groupId = group === undefined ? undefined : checkedGroupId(group);
+  const prefixes = {
+    ...keys,
+    waiting: groupId === undefined ? keys.waiting : `${keys.waiting}${groupId}/`,
+    dead: `${keys.dead}${id}/`,
+  };
+  const matches = (job: StoredJob | undefined): boolean =>
+    job?.id === id && (groupId === undefined || job.groupId === groupId);
   let gap: string | undefined;
   // This is the order in which jobs move, so that a job that moves during the search is rarely missed.
-  for (const state of ['delayed', 'ready', 'active', 'dead'] as const) {
+  for (const state of ['delayed', 'waiting', 'ready', 'active', 'dead'] as const) {
     const found: Entry[] = [];
-    const prefix = state === 'dead' ? `${keys.dead}${id}/` : keys[state];
-    const visit = (entry: Entry): boolean => tryDecodeJob(entry.value)?.id === id && found.push(entry) > 0;
+    const prefix = prefixes[state];
+    const visit = (entry: Entry): boolean => matches(tryDecodeJob(entry.value)) && found.push(entry) > 0;
     if (!(await scan(source.scope, prefix, SEARCHED, visit)))
       gap = `the search reads at most ${SEARCHED.keys} ${state} jobs or ${SEARCHED.bytes / MIB} MiB`;
-    if (found.length > 0) return { job: (await describeJobs(source, state, found))[0], gap: undefined };
+    if (found.length > 0) return { job: (await describeJobs(source, state, prefix, found))[0], gap: undefined };
   }
   return { job: undefined, gap };
+}
+
+/** Returns the head of a group if it is a dead letter or waits for a retry. */
+export async function readRestingHead(source: JobSource, groupId: string): Promise<JobInfo | undefined> {
+  const keys = queueKeys(source.name);
+  const key = await readHeadKey(source, groupId);
+  const state = (['dead', 'delayed'] as const).find((one) => key.startsWith(keys[one]));
+  const entry = state && (await readKey(source.scope, key));
+  return state && entry && (await describeJobs(source, state, '', [entry]))[0];
+}
+
+/** Returns the head of a group in any state, or undefined if it has none or the search has ended at its limit. */
+export async function findHead(source: JobSource, groupId: string): Promise<JobInfo | undefined> {
+  const resting = await readRestingHead(source, groupId);
+  if (resting !== undefined) return resting;
+  const { scope } = source;
+  const { ready, active } = queueKeys(source.name);
+  // The key of a ready job ends with its group, so the search reads no other ready job.
+  const options = { namespace: scope.namespace, keysOnly: true, limit: SEARCHED.keys };
+  const { entries } = await readRange(scope.admin, prefixRange(Buffer.from(ready)), options);
+  const readyKey = entries
+    .map(({ key }) => key.toString())
+    .find((key) => key.slice(ready.length).split('/')[1] === groupId);
+  const entry = readyKey === undefined ? undefined : await readKey(scope, readyKey);
+  if (entry !== undefined) return (await describeJobs(source, 'ready', '', [entry]))[0];
+  const found: Entry[] = [];
+  await scan(scope, active, SEARCHED, (one) => tryDecodeJob(one.value)?.groupId === groupId && found.push(one) > 0);
+  return (await describeJobs(source, 'active', active, found))[0];
+}
+
+/** Returns the key of a head that is delayed or dead. For any other group, it returns the queue's prefix. */
+async function readHeadKey({ scope, name }: JobSource, groupId: string): Promise<string> {
+  const { prefix, heads } = queueKeys(name);
+  return prefix + ((await readKey(scope, heads + groupId))?.value.toString() ?? '');
 }
 
 /** Groups the first dead letters by their error, the most frequent first. */
@@ -164,32 +269,43 @@ export async function readReruns({ scope, name }: JobSource): Promise<readonly s
   return ids;
 }
 
+/** The keys of `entries` continue `prefix`. */
 async function describeJobs(
   source: JobSource,
-  state: JobState,
+  state: JobPlace,
+  prefix: string,
   entries: readonly Entry[],
 ): Promise<readonly JobInfo[]> {
   const revisions = entries.map(({ modRevision }) => modRevision);
-  const [ages, reruns] = await Promise.all([
+  const jobs = entries.map(({ value }) => tryDecodeJob(value));
+  const needsHead = state === 'waiting' || state === 'dead';
+  const [ages, reruns, headKeys] = await Promise.all([
     readRevisionAges(source.scope.admin, revisions),
-    rerunsAmong(source, entries),
+    rerunsAmong(source, jobs),
+    Promise.all(jobs.map(async (job) => (needsHead && job?.groupId ? readHeadKey(source, job.groupId) : ''))),
   ]);
   return entries.map(({ key, value, modRevision: token }, index): JobInfo => {
-    const job = tryDecodeJob(value);
-    const [place = ''] = key.toString().split('/');
+    const job = jobs[index];
+    const fullKey = prefix + key.toString();
+    const headKey = headKeys[index] ?? '';
+    const [place = ''] = fullKey.slice(queueKeys(source.name)[state].length).split('/');
     const lease = state === 'active' ? place : undefined;
     const due = new Date(state === 'delayed' ? Number(place) : Number.NaN);
     const payload = job?.payload ?? value;
     return {
       id: job?.id,
       state,
+      group: job?.groupId === undefined ? undefined : groupOfId(job.groupId),
+      blocksGroup: (state === 'dead' && headKey === fullKey) || undefined,
+      isClaimedAhead: (state === 'active' && slotOf(fullKey) >= FIRST_AHEAD_SLOT) || undefined,
       attempt: job && job.failures + job.losses + Number(state !== 'dead'),
       token,
       ageMs: ages[index],
       lease,
       consumer: source.consumers.find((one) => one.lease === lease)?.name,
       dueAt: Number.isNaN(due.getTime()) ? undefined : due.toISOString(),
-      reason: job === undefined ? 'the stored value is not a job' : reasonOf(source, state, job, lease, due),
+      reason:
+        job === undefined ? 'the stored value is not a job' : reasonOf(source, state, job, { lease, due, headKey }),
       hasRerun: job !== undefined && reruns.has(job.id),
       payload: startOf(payload),
       payloadBytes: payload.length,
@@ -198,12 +314,14 @@ async function describeJobs(
 }
 
 /** Returns those of the jobs' IDs that have a rerun. */
-async function rerunsAmong({ scope, name }: JobSource, entries: readonly Entry[]): Promise<ReadonlySet<string>> {
-  const ids = entries.flatMap(({ value }) => tryDecodeJob(value)?.id ?? []);
+async function rerunsAmong(
+  { scope, name }: JobSource,
+  jobs: readonly (StoredJob | undefined)[],
+): Promise<ReadonlySet<string>> {
+  const ids = jobs.flatMap((job) => job?.id ?? []);
   const found = ids.map(async (id) => {
-    const key = singleKey(Buffer.from(queueKeys(name).ids + id));
-    const stored = await readRange(scope.admin, key, { namespace: scope.namespace });
-    return stored.entries.some(({ value }) => value.length > 0) ? [id] : [];
+    const stored = await readKey(scope, queueKeys(name).ids + id);
+    return stored !== undefined && stored.value.length > 0 ? [id] : [];
   });
   return new Set((await Promise.all(found)).flat());
 }
@@ -215,21 +333,37 @@ function startOf(payload: Buffer): Buffer {
 }
 
 function reasonOf(
-  { consumers }: JobSource,
-  state: JobState,
-  { error, failures, rejectedBy = [], deferrals = 0 }: NonNullable<ReturnType<typeof tryDecodeJob>>,
-  lease: string | undefined,
-  due: Date,
+  source: JobSource,
+  state: JobPlace,
+  { error, failures, rejectedBy = [], deferrals = 0 }: StoredJob,
+  { lease, due, headKey }: { readonly lease: string | undefined; readonly due: Date; readonly headKey: string },
 ): string | undefined {
+  const { consumers } = source;
+  if (state === 'waiting') return groupReasonOf(source, headKey);
   if (state === 'dead') return error;
   if (state === 'active') return consumers.some((one) => one.lease === lease) ? undefined : 'its consumer is gone';
   if (consumers.length === 0 && !(due.getTime() > Date.now())) return 'the queue has no consumer';
-  if (state === 'ready') {
-    const slots = consumers.reduce((sum, one) => sum + (one.isStopping ? 0 : one.concurrency), 0);
-    return slots === 0 ? 'all consumers are stopping' : `all consumers are busy (concurrency ${slots})`;
-  }
+  if (state === 'ready') return readyReasonOf(source);
   if (deferrals > 0 && rejectedBy.length > 0)
     return `rejected by the schema of ${pluralize(rejectedBy.length, 'consumer')}`;
   if (deferrals > 0) return 'waits for a consumer on which it has not failed';
   return failures > 0 ? `backoff after ${pluralize(failures, 'failed attempt')}` : 'added with a delay';
+}
+
+function groupReasonOf({ name }: JobSource, headKey: string): string {
+  const { dead, delayed } = queueKeys(name);
+  if (headKey.startsWith(delayed)) return 'behind a job of its group that waits for a retry';
+  if (!headKey.startsWith(dead)) return 'behind an earlier job of its group';
+  const [id] = headKey.slice(dead.length).split('/');
+  return `its group is blocked by the dead letter ${JSON.stringify(id)}`;
+}
+
+function readyReasonOf({ consumers, limit, activeCount }: JobSource): string {
+  const admitted = consumers.filter(({ isExcluded }) => !isExcluded);
+  if (admitted.length === 0)
+    return 'all consumers are older than 0.11.0, and get no job of a queue with groups or a limit';
+  if (limit !== undefined && activeCount >= limit) return `the queue is at its limit (globalConcurrency ${limit})`;
+  const slots = admitted.reduce((sum, one) => sum + (one.isStopping ? 0 : one.concurrency), 0);
+  const subject = admitted.length < consumers.length ? 'all consumers of 0.11.0 or later' : 'all consumers';
+  return slots === 0 ? `${subject} are stopping` : `${subject} are busy (concurrency ${slots})`;
 }

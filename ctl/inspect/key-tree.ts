@@ -32,7 +32,7 @@ const PAGE = 1_000;
 
 /** Lists the direct children of `dir` at one revision. `dir` is empty or ends with a slash. */
 export async function listDir(
-  cluster: ClusterAccess,
+  cluster: Pick<ClusterAccess, 'admin' | 'namespace'>,
   dir: Buffer,
   serializable: boolean,
   page: DirPage = {},
@@ -59,7 +59,7 @@ export async function listDir(
 
 /** Lists a directory with Range calls, which etcd serves too. */
 async function scanDir(
-  { admin, namespace }: ClusterAccess,
+  { admin, namespace }: Pick<ClusterAccess, 'admin' | 'namespace'>,
   dir: Buffer,
   serializable: boolean,
   { prefix = dir, from, limit = Infinity }: DirPage,

@@ -1,5 +1,5 @@
 /** Reads and repairs work queues, which are stored under `queue/NAME/`. For the wait queues of locks, see grants.ts. */
-import type { DeadLetter, Queue, QueueStats, StandardSchema } from '@quorate/client';
+import type { DeadLetter, QueueStats } from '@quorate/client';
 import { QUEUE_LAYOUT } from '#common/recipes/layouts.js';
 import { ERROR_LENGTH_MAX, queueKeys } from '#common/recipes/queue.js';
 import { CALLS_MAX, pipeline } from '../core/pipeline.js';
@@ -7,12 +7,14 @@ import {
   type ErrorGroup,
   type JobInfo,
   type QueueConsumer,
+  queueOf,
   readErrorGroups,
   readJobs,
   readJobSource,
   readReruns,
 } from './jobs.js';
 import { readRange } from './keys.js';
+import { type QueueGroups, readGroups } from './queue-groups.js';
 import { singleKey } from './ranges.js';
 import type { Recipe, Scope } from './recipes.js';
 
@@ -22,10 +24,13 @@ export interface QueueInfo {
 }
 
 export interface QueueDetails extends QueueInfo {
+  /** The most active jobs of all consumers together, if the queue has a limit. */
+  readonly globalConcurrency: number | undefined;
+  readonly groups: QueueGroups;
   readonly consumers: readonly QueueConsumer[];
   /** The longest running first. */
   readonly activeJobs: readonly JobInfo[];
-  /** The next ready jobs, then the next delayed ones. */
+  /** The next ready jobs, then the next delayed ones, then some behind the head of their group. */
   readonly waitingJobs: readonly JobInfo[];
   /** The errors of the first 1,000 dead letters. */
   readonly errors: readonly ErrorGroup[];
@@ -46,7 +51,6 @@ export type DeadLetterRepair = 'retryDeadLetter' | 'deleteDeadLetter';
 /** A job is read with its payload of up to 256 KiB, so these limits are low. */
 const ACTIVE_JOBS_MAX = 100;
 const WAITING_JOBS_MAX = 10;
-const ANY_JOB: StandardSchema = { '~standard': { version: 1, vendor: 'quoratectl', validate: (value) => ({ value }) } };
 
 export const queues: Recipe<QueueInfo> = {
   noun: 'queue',
@@ -61,22 +65,22 @@ export const queues: Recipe<QueueInfo> = {
   },
 };
 
-export async function queueOf(scope: Scope, name: string): Promise<Queue<unknown>> {
-  return (await scope.client()).queue(name, { value: ANY_JOB });
-}
-
 export async function readQueueDetails(scope: Scope, info: QueueInfo): Promise<QueueDetails> {
   const source = await readJobSource(scope, info.name);
-  const [active, ready, delayed, errors, rerunIds] = await Promise.all([
+  const [active, ready, delayed, waiting, groups, errors, rerunIds] = await Promise.all([
     readJobs(source, 'active', ACTIVE_JOBS_MAX),
     readJobs(source, 'ready', WAITING_JOBS_MAX),
     readJobs(source, 'delayed', WAITING_JOBS_MAX),
+    readJobs(source, 'waiting', WAITING_JOBS_MAX),
+    readGroups(source, info.stats),
     readErrorGroups(source),
     readReruns(source),
   ]);
-  const listed = [...active.jobs, ...ready.jobs, ...delayed.jobs];
+  const listed = [...active.jobs, ...ready.jobs, ...delayed.jobs, ...waiting.jobs];
   return {
     ...info,
+    globalConcurrency: source.limit,
+    groups,
     consumers: source.consumers,
     activeJobs: active.jobs.toSorted((a, b) => a.token - b.token),
     waitingJobs: listed.slice(active.jobs.length),

@@ -23,9 +23,9 @@ export interface StuckWork {
   readonly fullName: Buffer;
 }
 
-/** One of the partitions or items that a problem concerns. */
+/** One of the partitions, items or groups that a problem concerns. */
 export interface StuckItem {
-  /** The number of a partition, or the ID of an item. */
+  /** The number of a partition, or the ID of an item or group. */
   readonly name: string;
   readonly failures: number;
   readonly client: string;

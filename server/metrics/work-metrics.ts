@@ -23,7 +23,7 @@ export function addWorkMetrics(metrics: MetricSet, { node, work }: Sources): voi
   byProblem('quorate_work_stuck', 'Locks, elections and other recipes with a problem.', ({ length }) => length);
   byProblem(
     'quorate_work_stuck_items',
-    'Requests, terms, runs, jobs, feeds, partitions, items or workers that a problem affects.',
+    'Requests, terms, runs, jobs, groups, feeds, partitions, items or workers that a problem affects.',
     (problems) => problems.reduce((sum, { count }) => sum + count, 0),
   );
   byProblem('quorate_work_stuck_seconds', 'Longest duration of a problem.', (problems) =>

@@ -77,6 +77,8 @@ queues retry mail a1
 queues discard mail a2
 queues release mail running
 queues cancel mail a3
+queues group hooks acme
+queues cancel-group hooks acme
 queues remove old1
 feeds list
 feeds show search
@@ -142,6 +144,7 @@ async function storeObjects(client: Client, voter: RunningServer): Promise<Recor
   await fixtures.storePartitions(client);
   await fixtures.storeWorkSet(client);
   await fixtures.storeQueues(client);
+  await fixtures.storeQueueGroups(client);
   await fixtures.startFeeds(client, voter);
   await fixtures.begunTerm(client);
   const { token } = await client.mutex('held').acquire(fixtures.unrenewed);

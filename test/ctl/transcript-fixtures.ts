@@ -93,6 +93,17 @@ export async function storeQueues(client: Client): Promise<void> {
   for (const name of ['old1', 'old2', 'old3']) await client.queue(name, { value: z.string() }).add('job');
 }
 
+/** Stores a blocked group, and three groups that wait for a consumer. */
+export async function storeQueueGroups(client: Client): Promise<void> {
+  const queue = client.queue('hooks', { value: z.string() });
+  const head = JSON.stringify({ group: 'acme', id: 'first', failures: 5, losses: 0, error: 'status 500' });
+  await client.kv.put('queue/hooks/dead/first/1', `${head}\n"first"`);
+  await client.kv.put('queue/hooks/heads/acme', 'dead/first/1');
+  await client.kv.put('queue/hooks/limit', '5');
+  for (const group of ['acme', 'old1', 'old2', 'old3'])
+    for (const id of [`${group}-a`, `${group}-b`]) await queue.add(id, { id, group });
+}
+
 /** Stores three cursors, and runs a consumer of the feed `search` until the test ends. */
 export async function startFeeds(client: Client, server: RunningServer): Promise<void> {
   const { revision } = await client.kv.put('products/1', 'new');

@@ -17,6 +17,7 @@ import {
   begunTerm,
   startFeeds,
   storePartitions,
+  storeQueueGroups,
   storeQueues,
   storeSchedules,
   storeServices,
@@ -433,6 +434,20 @@ it('quoratectl work-sets commands match their output snapshot', async () => {
   await text.one('work-sets release connectors nobody');
   await text.one('work-sets show nothing');
   await text.matches('work-sets');
+});
+
+it('quoratectl commands for the groups of a queue match their output snapshot', async () => {
+  await storeQueueGroups(client);
+  const text = transcript(true);
+  await text.all('queues cancel-group hooks old{}');
+  await text.one('queues cancel-group hooks old1');
+  await client.queue('hooks').add('job', { id: 'next', group: 'globex' });
+  await client.queue('hooks').add('job', { id: 'last', group: 'globex' });
+  await text.one('queues show hooks');
+  await text.all('queues group hooks acme');
+  await text.one('queues find hooks acme-b');
+  await text.one('queues dead hooks');
+  await text.matches('queue-groups');
 });
 
 it('every quoratectl command has an output snapshot or its own test suite', () => {

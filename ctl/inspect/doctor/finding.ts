@@ -12,7 +12,7 @@ export interface Subject {
 }
 
 export interface FindingItem {
-  /** The number of a partition, or the key of an item. For a key that is long or not UTF-8, it is the item's ID. */
+  /** The number of a partition, the name of a group, or the key of an item (its ID, if the key is long or not UTF-8). */
   readonly name: string;
   readonly failures: number;
   readonly client: string;
@@ -28,7 +28,7 @@ export interface Finding {
   /** A short form of `what`, of about 60 characters at most and without backticks, for use as a title. */
   readonly headline: string;
   readonly subjects?: readonly Subject[];
-  /** All partitions or items that the member has named. `what` may name fewer. */
+  /** All partitions, items or groups that the member has named. `what` may name fewer. */
   readonly items?: readonly FindingItem[];
   readonly effect: string;
   readonly advice: string;

@@ -1,10 +1,11 @@
 /** Turns the stuck work that a member reports into findings. */
+import { groupOfId } from '#common/recipes/queue-groups.js';
 import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { formatDuration } from '../../core/duration.js';
 import { suggest } from '../../output/suggestion.js';
 import { encodeName, pluralize } from '../../output/text.js';
 import { emptyQueue } from '../grants.js';
-import { failuresText, type StuckWork } from '../stuck.js';
+import { failuresText, type StuckItem, type StuckWork } from '../stuck.js';
 import { shownKey } from '../work-sets.js';
 import type { ClusterView } from './cluster-view.js';
 import { type Finding, shortName, type Subject } from './finding.js';
@@ -80,11 +81,31 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'no-consumer': {
     subject: 'queue',
-    describe: ({ name, short, count, age }) => ({
+    describe: ({ name, short, count, age, error }) => ({
       headline: `queue ${short} has no consumer`,
-      what: `the queue ${name} has no consumer for ${pluralize(count, 'job')}, the first of which has waited for ${age}`,
+      what: `the queue ${name} has no consumer for ${pluralize(count, 'job')}, the first of which has waited for ${age}${error && `: ${error}`}`,
       effect: 'no job runs',
-      advice: `start a consumer. If the queue is no longer used: ${suggest('queues remove', [name])}`,
+      advice: `${error ? 'upgrade the consumers' : 'start a consumer'}. If the queue is no longer used: ${suggest('queues remove', [name])}`,
+    }),
+  },
+  'groups-blocked': {
+    subject: 'queue',
+    describe: ({ name, short, count, age, items }) => ({
+      headline: `queue ${short} has ${pluralize(count, 'blocked group')}`,
+      what: `dead letters have blocked ${pluralize(count, 'group')} of the queue ${name} for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted), count)}`,
+      effect: 'no job of these groups runs',
+      advice: `${suggest('queues show', [name])} lists the blocking jobs. Fix the cause and run ${suggest('queues retry', [name, 'ID'])}, or skip a job with ${suggest('queues discard', [name, 'ID'])}. To delete all jobs of a group: ${suggest('queues cancel-group', [name, 'GROUP'])}`,
+    }),
+  },
+  'group-backlog': {
+    subject: 'queue',
+    // A bulk import causes it, so it must not fail `doctor --strict`.
+    level: 'hint',
+    describe: ({ name, short, count, age, items }) => ({
+      headline: `queue ${short} has a backlog in a group`,
+      what: `${pluralize(count, 'job')} of the queue ${name} have waited in deep groups for up to ${age}${listOf('. The deepest groups: ', items.map(quoted))}`,
+      effect: 'new jobs of these groups start late, and are rejected when a group reaches maxGroupDepth',
+      advice: `${suggest('queues group', [name, items[0]?.name ?? 'GROUP'])} shows the job that the others wait for. A group runs one job at a time, so more consumers help only if that job waits for a consumer`,
     }),
   },
   'feed-stalled': {
@@ -200,10 +221,7 @@ function findingOf(work: StuckWork): readonly Finding[] {
   if (kind === undefined || subjectKind === undefined) return [];
   const name = nameOf(subjectKind, work);
   const subject: Subject = { kind: subjectKind, name: subjectKind === 'lock' ? encodeName(work.fullName) : name };
-  const items =
-    subjectKind === 'work-set'
-      ? work.items.map((item) => ({ ...item, name: shownKey({ id: item.name }) }))
-      : work.items;
+  const items = work.items.map((item) => ({ ...item, name: itemNameOf(subjectKind, item) }));
   const facts = { ...work, items, name, short: shortName(name), age: formatDuration(ageMs) };
   return [
     {
@@ -221,6 +239,11 @@ function nameOf(kind: (typeof SUBJECTS)[number], { namespace, name, fullName }: 
   if (kind === 'lock') return emptyQueue(fullName).name;
   const own = kind === 'schedule' ? unescapeScheduleName(name) : name;
   return namespace === '' ? own : namespace + DIRECTORIES[kind] + own;
+}
+
+function itemNameOf(kind: (typeof SUBJECTS)[number], { name }: StuckItem): string {
+  if (kind === 'work-set') return shownKey({ id: name });
+  return kind === 'queue' ? groupOfId(name) : name;
 }
 
 function incomplete(gap: string): Finding {

@@ -20,6 +20,7 @@ import type { RevisionTimes } from '../maintenance/revision-times.js';
 import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.js';
 import { AbandonedSets } from './abandoned-sets.js';
 import { FeedCheck } from './feed-check.js';
+import { checkGroups } from './group-check.js';
 import { checkPartitions } from './partitions-check.js';
 import { checkQueue } from './queue-check.js';
 import { checkSchedule, type Losses } from './schedule-check.js';
@@ -43,7 +44,7 @@ export interface WorkMonitorDeps {
 
 export interface WorkReport {
   readonly stuck: readonly StuckWork[];
-  /** The jobs of all checked queues, by state. */
+  /** The jobs of all checked queues, by state. A job behind the head of its group counts as ready. */
   readonly jobs: Readonly<Record<JobState, number>>;
   /** False if the index of the recipes or a search has reached a limit, or a snapshot is replacing the state. */
   readonly isComplete: boolean;
@@ -112,10 +113,11 @@ export class WorkMonitor {
       [FEED_LAYOUT.directory]: (state, object) => this.#feeds.check(state, object),
       [PARTITIONS_LAYOUT.directory]: checkPartitions,
       [WORK_SET_LAYOUT.directory]: (state, object) => this.#unowned.check(state, object, search, clock.now()),
-      [QUEUE_LAYOUT.directory]: (state, { namespace, name }) => {
+      [QUEUE_LAYOUT.directory]: async (state, { namespace, name }) => {
         const keys = queueKeys(name, namespace);
         for (const place of JOB_STATES) jobs[place] += countUnder(state, keys[place]);
-        return checkQueue(state, keys, clock.wallTime());
+        jobs.ready += countUnder(state, keys.waiting);
+        return [...checkQueue(state, keys, clock.wallTime()), ...(await checkGroups(state, keys, search.pause))];
       },
     };
     const stuck = feed === undefined ? withoutKeys() : [];

@@ -14,6 +14,8 @@ export const PROBLEM_CODES = [
   'run-interrupted',
   'dead-letters',
   'no-consumer',
+  'groups-blocked',
+  'group-backlog',
   'feed-stalled',
   'partitions-unowned',
   'partitions-failing',
@@ -31,7 +33,7 @@ export const STUCK_MS = 20_000;
 /** The kinds of object whose callbacks can stall. */
 export type Subject = 'lock' | 'queue' | 'partition-set' | 'work-set';
 
-/** One of the partitions or items that a problem concerns. */
+/** One of the partitions, items or groups that a problem concerns. */
 export interface ProblemItem {
   readonly item: ByteString;
   readonly failures: number;

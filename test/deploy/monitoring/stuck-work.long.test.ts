@@ -3,14 +3,15 @@ import { PROBLEM_CODES } from '../../../server/member/work/work-state.js';
 import { requirePeer } from '../../harness/etcd.js';
 import { runRuleTest } from './rule-test.js';
 
-/** A healthy deploy can cause `run-interrupted`, so it has no alert. */
-const ALERTING_CODES = PROBLEM_CODES.filter((code) => code !== 'run-interrupted');
+/** A healthy deploy can cause `run-interrupted`, and a bulk import `group-backlog`, so they have no alert. */
+const ALERTING_CODES = PROBLEM_CODES.filter((code) => code !== 'run-interrupted' && code !== 'group-backlog');
 const ALERTS: Readonly<Record<(typeof ALERTING_CODES)[number], string>> = {
   'schedule-failing': 'QuorateScheduleFailing',
   'schedule-overdue': 'QuorateScheduleOverdue',
   'run-hung': 'QuorateRunHung',
   'dead-letters': 'QuorateDeadLetters',
   'no-consumer': 'QuorateQueueWithoutConsumer',
+  'groups-blocked': 'QuorateGroupsBlocked',
   'feed-stalled': 'QuorateFeedStalled',
   'partitions-unowned': 'QuoratePartitionsUnowned',
   'partitions-failing': 'QuoratePartitionsFailing',

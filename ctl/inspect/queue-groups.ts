@@ -1,0 +1,129 @@
+/** Reads the groups of a work queue. It lists their keys and counts their jobs in the member's index. */
+import type { QueueStats } from '@quorate/client';
+import { groupOfId } from '#common/recipes/queue-groups.js';
+import { queueKeys } from '#common/recipes/queue.js';
+import { Failure } from '../core/failure.js';
+import {
+  checkedGroupId,
+  countUnder,
+  findHead,
+  type JobInfo,
+  type JobSource,
+  queueOf,
+  readJobs,
+  readRestingHead,
+} from './jobs.js';
+import { listDir, type Listing } from './key-tree.js';
+import { readRange } from './keys.js';
+import { prefixRange } from './ranges.js';
+import type { Scope } from './recipes.js';
+
+export interface GroupInfo {
+  readonly name: string;
+  /** The number of jobs behind the group's head. */
+  readonly waiting: number;
+  /** The head, if it is a dead letter or waits for a retry. */
+  readonly head: JobInfo | undefined;
+}
+
+export interface QueueGroups {
+  /** The number of groups that have a head. */
+  readonly count: number;
+  /** The number of groups whose head is a dead letter. */
+  readonly blockedCount: number;
+  /** The deepest of the blocked groups. */
+  readonly blocked: readonly GroupInfo[];
+  /** The deepest of the other groups that have a job behind their head. */
+  readonly deepest: readonly GroupInfo[];
+  /** Why groups may be missing, or undefined if all were read. */
+  readonly gap: string | undefined;
+}
+
+export interface GroupDetails {
+  readonly name: string;
+  readonly stats: QueueStats;
+  /** The only job of the group that can run. */
+  readonly head: JobInfo | undefined;
+  /** The first jobs behind the head. */
+  readonly waitingJobs: readonly JobInfo[];
+}
+
+/** The most groups that are read, and the most that are listed. A listed group costs the read of one job. */
+const READ_GROUPS_MAX = 20_000;
+const BLOCKED_GROUPS_MAX = 20;
+const DEEPEST_GROUPS_MAX = 10;
+const WAITING_JOBS_MAX = 10;
+/** The most children that the Keyspace service returns in one response. */
+const PAGE_GROUPS = 1_000;
+
+export async function readGroups(source: JobSource, stats: QueueStats): Promise<QueueGroups> {
+  const { groupCount: count, scope, name } = source;
+  if (count === 0) return { count, blockedCount: 0, blocked: [], deepest: [], gap: undefined };
+  const [depths, blockedIds] = await Promise.all([readDepths(source), stats.dead === 0 ? [] : readBlockedIds(source)]);
+  const describeDeepest = (ids: readonly string[], max: number): Promise<GroupInfo[]> => {
+    const deepest = ids.toSorted((a, b) => (depths.get(b) ?? 0) - (depths.get(a) ?? 0)).slice(0, max);
+    return Promise.all(
+      deepest.map(async (id) => ({
+        name: groupOfId(id),
+        waiting: depths.get(id) ?? (await countUnder(scope, `${queueKeys(name).waiting}${id}/`)),
+        head: await readRestingHead(source, id),
+      })),
+    );
+  };
+  const isBlocked = new Set(blockedIds);
+  const otherIds = [...depths.keys()].filter((id) => !isBlocked.has(id));
+  const [blocked, deepest] = await Promise.all([
+    describeDeepest(blockedIds, BLOCKED_GROUPS_MAX),
+    describeDeepest(otherIds, DEEPEST_GROUPS_MAX),
+  ]);
+  const gap = count > READ_GROUPS_MAX ? `only the first ${READ_GROUPS_MAX} of ${count} groups were read` : undefined;
+  return { count, blockedCount: blockedIds.length, blocked, deepest, gap };
+}
+
+/** Throws Failure if the group has no job, or for an invalid name. */
+export async function readGroup(source: JobSource, name: string): Promise<GroupDetails> {
+  const id = checkedGroupId(name);
+  const queue = await queueOf(source.scope, source.name);
+  const stats = await queue.stats({ group: name });
+  if (stats.ready + stats.delayed + stats.active + stats.dead === 0) throw noSuchGroup(source.name, name);
+  const [head, waiting] = await Promise.all([
+    findHead(source, id),
+    readJobs(source, 'waiting', WAITING_JOBS_MAX, `${id}/`),
+  ]);
+  return { name, stats, head, waitingJobs: waiting.jobs };
+}
+
+/** Deletes the jobs of a group, and returns their number. Throws Failure if it has none, or for an invalid name. */
+export async function cancelGroup(scope: Scope, name: string, group: string): Promise<number> {
+  checkedGroupId(group);
+  const count = await (await queueOf(scope, name)).cancelGroup(group);
+  if (count === 0) throw noSuchGroup(name, group);
+  return count;
+}
+
+function noSuchGroup(name: string, group: string): Failure {
+  return new Failure('notFound', `the queue ${JSON.stringify(name)} has no job in the group ${JSON.stringify(group)}`);
+}
+
+/** Returns the number of jobs behind each head, by the ID of the group. */
+async function readDepths({ scope, name }: JobSource): Promise<ReadonlyMap<string, number>> {
+  const directory = Buffer.from(queueKeys(name).waiting);
+  const depths = new Map<string, number>();
+  let from: Buffer | undefined = directory;
+  for (let read = 0; from !== undefined && read < READ_GROUPS_MAX; read += PAGE_GROUPS) {
+    const { children, next }: Listing = await listDir(scope, directory, false, { from, limit: PAGE_GROUPS });
+    for (const { path, keys } of children)
+      if (keys !== undefined) depths.set(path.subarray(directory.length, -1).toString(), keys);
+    from = next;
+  }
+  return depths;
+}
+
+async function readBlockedIds({ scope, name }: JobSource): Promise<readonly string[]> {
+  const { prefix, heads, dead } = queueKeys(name);
+  const options = { namespace: scope.namespace, limit: READ_GROUPS_MAX };
+  const { entries } = await readRange(scope.admin, prefixRange(Buffer.from(heads)), options);
+  return entries
+    .filter(({ value }) => (prefix + value.toString()).startsWith(dead))
+    .map(({ key }) => key.toString().slice(heads.length));
+}

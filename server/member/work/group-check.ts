@@ -1,0 +1,100 @@
+/** Checks the groups of a work queue for dead letters that block them, and for backlogs. */
+import { decodeJobHeader, type QueueKeys } from '#common/recipes/queue.js';
+import type { ByteString } from '../../lib/bytes.js';
+import { prefixKeyRange } from '../../state/model/key-range.js';
+import type { KeyValue } from '../../state/model/result.js';
+import {
+  countUnder,
+  keysUnder,
+  type Problem,
+  type ProblemItem,
+  recordOf,
+  shortened,
+  type WorkState,
+} from './work-state.js';
+
+/** The most groups of one queue that a check inspects, and the most between two pauses. */
+const CHECKED_GROUPS_MAX = 20_000;
+const SLICE_GROUPS = 250;
+/** The most groups that a problem names. */
+const NAMED_GROUPS_MAX = 20;
+/** A group has a backlog if this many jobs wait behind its head, and the first of them has waited this long. */
+const BACKLOG = { jobs: 1_000, ms: 60_000 } as const;
+
+/** Yields to the event loop if necessary. Resolves with false if the check must end. */
+type Pause = () => Promise<boolean>;
+
+interface Group {
+  readonly id: ByteString;
+  /** The number of jobs behind the head. */
+  readonly waiting: number;
+  readonly ageMs: number;
+}
+
+export async function checkGroups(state: WorkState, keys: QueueKeys, pause: Pause): Promise<readonly Problem[]> {
+  return [...(await blockedGroups(state, keys, pause)), ...(await backlogs(state, keys, pause))];
+}
+
+async function blockedGroups(state: WorkState, keys: QueueKeys, pause: Pause): Promise<readonly Problem[]> {
+  if (countUnder(state, keys.dead) === 0) return [];
+  const { keyIndex } = state.machine;
+  const blocked: Group[] = [];
+  const range = prefixKeyRange(keys.heads);
+  let from = range.key;
+  for (let checked = 0; checked < CHECKED_GROUPS_MAX; checked += SLICE_GROUPS) {
+    let left = SLICE_GROUPS;
+    keyIndex.everyLive({ ...range, key: from }, ({ key }) => {
+      const id = key.slice(keys.heads.length);
+      const head = deadHeadOf(state, keys, id);
+      if (head !== undefined)
+        blocked.push({ id, waiting: countUnder(state, `${keys.waiting}${id}/`), ageMs: state.ageOf(head.modRevision) });
+      from = `${key}\0`;
+      return (left -= 1) > 0;
+    });
+    if (left > 0 || !(await pause())) break;
+  }
+  if (blocked.length === 0) return [];
+  return [{ code: 'groups-blocked', count: blocked.length, ...summaryOf(state, keys, blocked) }];
+}
+
+/** A blocked group is omitted, because it has its own problem. */
+async function backlogs(state: WorkState, keys: QueueKeys, pause: Pause): Promise<readonly Problem[]> {
+  const deep: Group[] = [];
+  const query = { prefix: keys.waiting, dirBytes: keys.waiting.length, limit: SLICE_GROUPS };
+  let jobsLeft = countUnder(state, keys.waiting);
+  let fromKey = keys.waiting;
+  for (let checked = 0; checked < CHECKED_GROUPS_MAX && jobsLeft >= BACKLOG.jobs; checked += SLICE_GROUPS) {
+    const { children, next } = state.machine.keyIndex.children({ ...query, fromKey });
+    for (const { path, keys: waiting } of children) {
+      jobsLeft -= waiting;
+      const [first] = waiting < BACKLOG.jobs ? [] : keysUnder(state, path, 1);
+      if (first === undefined) continue;
+      const id = path.slice(keys.waiting.length, -1);
+      const ageMs = state.ageOf(first.modRevision);
+      if (ageMs >= BACKLOG.ms && deadHeadOf(state, keys, id) === undefined) deep.push({ id, waiting, ageMs });
+    }
+    if (next === undefined || !(await pause())) break;
+    fromKey = next;
+  }
+  if (deep.length === 0) return [];
+  const count = deep.reduce((sum, { waiting }) => sum + waiting, 0);
+  return [{ code: 'group-backlog', count, ...summaryOf(state, keys, deep) }];
+}
+
+/** Returns the dead letter that blocks a group, if there is one. */
+function deadHeadOf({ machine: { keyIndex } }: WorkState, keys: QueueKeys, id: ByteString): KeyValue | undefined {
+  const head = keys.prefix + (keyIndex.live(keys.heads + id)?.value ?? '');
+  return head.startsWith(keys.dead) ? keyIndex.live(head) : undefined;
+}
+
+/** Names the deepest groups first. */
+function summaryOf(state: WorkState, keys: QueueKeys, groups: readonly Group[]): Pick<Problem, 'ageMs' | 'items'> {
+  const named = groups.toSorted((a, b) => b.waiting - a.waiting).slice(0, NAMED_GROUPS_MAX);
+  const items = named.map(({ id }): ProblemItem => {
+    const { failures = 0, losses = 0, error } = decodeJobHeader(recordOf(deadHeadOf(state, keys, id))) ?? {};
+    // Another program can store any number, and the response has an unsigned integer.
+    const attempts = Math.max(0, Math.floor(failures + losses)) || 0;
+    return { item: id, failures: attempts, client: '', error: shortened(error) ?? '' };
+  });
+  return { ageMs: groups.reduce((most, { ageMs }) => Math.max(most, ageMs), 0), items };
+}
