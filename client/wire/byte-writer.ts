@@ -120,13 +120,13 @@ export class ByteWriter {
   }
 
   #varint64(bits: bigint): void {
-    let rest = bits;
-    for (; rest > 127n; rest >>= 7n) {
-      this.#slab[this.#at] = Number(rest & 127n) | 128;
+    // Each operation on a bigint allocates, so the low four bytes and the rest are written as numbers.
+    const low = Number(BigInt.asUintN(28, bits));
+    for (let shift = 0; shift < 28; shift += 7) {
+      this.#slab[this.#at] = ((low >>> shift) & 127) | 128;
       this.#at += 1;
     }
-    this.#slab[this.#at] = Number(rest);
-    this.#at += 1;
+    this.#varint(Number(bits >> 28n));
   }
 
   /** Ensures room for `count` more bytes. If the slab is full, copies the unfinished message to a new slab. */

@@ -9,6 +9,7 @@ import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffDelayMs } from '../../core/backoff.js';
 import { isQuorateError } from '../../core/quorate-error.js';
+import type { Timer } from '../../lib/clock.js';
 import type { Worker } from '../workers/worker.js';
 import { BACKLOG_GAP_MS_MAX, ClaimAhead, WAIT_MS_MAX } from './claim-ahead.js';
 import { QueueAcks } from './queue-acks.js';
@@ -59,6 +60,7 @@ export class QueueConsumer<Value> {
   /** The number of running jobs that have lost a consumer. A crash must not add losses to jobs that wait behind them. */
   #runningWithLoss = 0;
   #backlogSeenAt = 0;
+  #waitTimer: Timer | undefined;
   /** True while the consumer withdraws its slots, and neither starts nor takes jobs. */
   #isPaused = false;
   #deferralsInARow = 0;
@@ -89,6 +91,7 @@ export class QueueConsumer<Value> {
     void worker.spawn(this.#rotation.run(consumers));
     void worker.spawn(this.#slots.watch(() => this.#onSlotsChanged()));
     await worker.spawn(worker.repeat(this.#changes, () => this.#step()));
+    this.#waitTimer?.cancel();
     if (isQuorateError(worker.signal.reason, 'CLOSED')) await this.#stop();
     for (const { attempt } of this.#started) attempt.assignment.end('the consumer has stopped');
   }
@@ -140,10 +143,9 @@ export class QueueConsumer<Value> {
     this.#changes.notify();
   }
 
-  /** Starts the jobs that have arrived. Returns how long the consumer may wait for the next change. */
-  #step(): number | undefined {
-    if (this.#isPaused || !this.#slots.isKnown) return undefined;
-    const now = this.#worker.deps.clock.now();
+  /** Starts the jobs that have arrived, and opens the slots that the consumer lacks. */
+  #step(): void {
+    if (this.#isPaused || !this.#slots.isKnown) return;
     const { arrivals } = this.#slots;
     for (const arrival of arrivals.values()) {
       const { slot, job } = arrival;
@@ -155,14 +157,33 @@ export class QueueConsumer<Value> {
       if (this.#running.size >= this.#settings.concurrency) break;
       if (!this.#running.has(arrival.slot)) void this.#start(arrival);
     }
-    // A job whose function has committed `ackOp` keeps the next job of its own slot, which costs no further writes.
-    const oldest = [...arrivals.values()].find(({ slot }) => this.#ahead.slots > 0 || !this.#running.has(slot));
-    const waitEndsAt = (oldest?.arrivedAt ?? Infinity) + WAIT_MS_MAX;
-    const aheadEndsAt = this.#ahead.slots > 0 ? this.#backlogSeenAt + BACKLOG_GAP_MS_MAX : Infinity;
-    const waitMs = Math.min(waitEndsAt, aheadEndsAt) - now;
-    if (waitMs <= 0) return this.#pauseFor(() => this.#handBackAll());
     this.#openMissing();
-    return waitMs;
+    if (this.#waitTimer === undefined) this.#startWaitTimer();
+  }
+
+  /** Returns when the consumer must hand back its jobs that have not started, and withdraw its additional slots. */
+  #handBackAt(): number {
+    const claimsAhead = this.#ahead.slots > 0;
+    const aheadEndsAt = claimsAhead ? this.#backlogSeenAt + BACKLOG_GAP_MS_MAX : Infinity;
+    // A job whose function has committed `ackOp` keeps the next job of its own slot, which costs no further writes.
+    for (const { slot, arrivedAt } of this.#slots.arrivals.values())
+      if (claimsAhead || !this.#running.has(slot)) return Math.min(arrivedAt + WAIT_MS_MAX, aheadEndsAt);
+    return aheadEndsAt;
+  }
+
+  /** Only this timer ends a wait. After a pause of the process, short jobs therefore run instead of being handed back. */
+  #startWaitTimer(): void {
+    const { clock } = this.#worker.deps;
+    const waitMs = this.#handBackAt() - clock.now();
+    if (waitMs === Infinity) return;
+    const check = (): void => {
+      this.#waitTimer = undefined;
+      if (!this.#takesJobs) return;
+      if (this.#handBackAt() <= clock.now()) this.#pauseFor(() => this.#handBackAll());
+      else this.#startWaitTimer();
+    };
+    // A job that arrives meanwhile has an earlier deadline than the end of the backlog.
+    this.#waitTimer = clock.setTimer(check, Math.max(0, Math.min(waitMs, WAIT_MS_MAX)), { unref: true });
   }
 
   /** A job that still runs in a slot that the consumer no longer uses keeps one of the other slots closed. */
@@ -232,7 +253,7 @@ export class QueueConsumer<Value> {
   }
 
   /** Stops claiming ahead, and takes no job until `work` has ended. */
-  #pauseFor(work: () => Promise<unknown>): undefined {
+  #pauseFor(work: () => Promise<unknown>): void {
     this.#isPaused = true;
     this.#ahead.reset();
     void this.#worker.spawn(work()).then(() => {
