@@ -233,6 +233,56 @@ describe('the checks', () => {
   });
 });
 
+describe('the checks of groups and limits', () => {
+  const inGroups = (plan: Plan): Plan => ({ ...plan, services: plan.services.map((one) => ({ ...one, groups: 2 })) });
+  const dropsGroups: Product = {
+    ...correct,
+    async testCluster(options) {
+      const cluster = await testCluster(options);
+      patch<typeof cluster.connect>(cluster, 'connect', (connect) => async (name) => {
+        const client = await connect(name);
+        patch<(...args: unknown[]) => object>(client, 'queue', (create) => (...args) => {
+          type Add = (job: unknown, options: object) => unknown;
+          return patch<Add>(create(...args), 'add', (add) => (job, given) => add(job, { ...given, group: undefined }));
+        });
+        return client;
+      });
+      return cluster;
+    },
+  };
+
+  it.each<[string[], string, Product, Plan]>([
+    [['overtakes-in-group'], 'jobs run side by side', dropsGroups, inGroups(planOf('queue', {}, { concurrency: 3 }))],
+    [
+      ['overtakes-in-group', 'group-tokens-fall'],
+      'a retry loses its place',
+      dropsGroups,
+      inGroups(planOf('queue', { ms: 0, end: 'throw' }, { attempts: 3 })),
+    ],
+    [
+      ['overtakes-in-group'],
+      'a dead letter does not block',
+      productWith(overrides({ skipDeadLetters: true })),
+      inGroups(planOf('queue', { end: 'throw' }, { attempts: 1 })),
+    ],
+    [
+      ['no-progress'],
+      'a dead letter is not skipped',
+      productWith(overrides({ skipDeadLetters: false })),
+      inGroups(planOf('queue', { end: 'throw' }, { attempts: 1, skipDeadLetters: true })),
+    ],
+    [
+      ['exceeds-limit'],
+      'the limit is one too high',
+      productWith(overrides({ globalConcurrency: 3 })),
+      planOf('queue', {}, { concurrency: 3, globalConcurrency: 2 }),
+    ],
+  ])('report %j only if %s', async (checks, _, faulty, plan) => {
+    expect(checksOf(await runPlan(correct, plan))).toEqual([]);
+    expect(checksOf(await runPlan(faulty, plan))).toEqual(expect.arrayContaining(checks));
+  });
+});
+
 describe('the checks of a work set', () => {
   const edit = (kind: Fault['kind']): Fault => ({ kind, at: 1_000, ms: 0, target: 0 });
   const anything = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } };

@@ -1,6 +1,7 @@
 /** The rules of the recipe contract that are checked while a program runs. */
 import * as allowed from './exceptions.js';
 import { checkPredecessors } from './ended-runs.js';
+import { checkGroupOrder, checkLimit } from './groups.js';
 import { checkItemStart } from './items.js';
 import { DISRUPTIONS, HANDLES, hasFault, LOCK_RUNS, OUTAGES, RECORDED, uses, WORKERS } from './plan.js';
 import { checkReturn } from './stalls.js';
@@ -42,6 +43,8 @@ export function checkStart(world: World, call: Call): void {
   checkReturn(world, call);
   checkPredecessors(world, call);
   if (service.recipe === 'workSet') checkItemStart(world, call);
+  checkGroupOrder(world, call);
+  checkLimit(world, call);
   if (!uses(service, RECORDED)) return;
   const earlier = callsFor(service, item);
   if (earlier.some((one) => one.isSuccess && !allowed.mayRepeat(world, one, call))) report('finished-work-repeats');

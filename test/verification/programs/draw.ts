@@ -106,6 +106,7 @@ function drawService(seed: number, name: string, isCloser: boolean, fixed?: Reci
     name,
     recipe,
     options,
+    groups: recipe === 'queue' ? sometimes(streamOf(seed, `${name} groups`), 0.5, [1, 2, 2, 3]) : undefined,
     behaviors: withTraits(streamOf(seed, `${name} traits`), behaviors, options),
   };
   return uses(service, RECORDED) ? withQuits(streamOf(seed, `${name} quits`), service) : service;

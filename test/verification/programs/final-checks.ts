@@ -2,11 +2,12 @@
 import { checkSignalsAborted } from './ended-runs.js';
 import * as allowed from './exceptions.js';
 import { leasesOf } from './faults.js';
+import { blocksGroups } from './groups.js';
 import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
 import { runsCurrentItems } from './items.js';
 import { cronItem, PARTITIONS } from './recipes.js';
 import { hangsForGood } from './stalls.js';
-import { type App, type Call, callsFor, codeOf, isHeld, type ServiceRun, type World } from './world.js';
+import { type App, type Call, callsFor, codeOf, isDone, isHeld, type ServiceRun, type World } from './world.js';
 
 const POLL_MS = 2_000;
 const RECOVERY_MS_MAX = 120_000;
@@ -63,10 +64,6 @@ async function pollUntil(world: World, isMet: () => boolean | Promise<boolean>):
   while (!(await isMet()) && world.now < deadline) await world.cluster.advance(POLL_MS);
 }
 
-function isDone({ isFinished, isInterrupted }: Call): boolean {
-  return isFinished === true && isInterrupted !== true;
-}
-
 function hangingCalls(world: World, { calls }: ServiceRun): readonly Call[] {
   return calls.filter((call) => call.hangs && hangsForGood(world, call));
 }
@@ -85,6 +82,7 @@ async function hasRecovered(world: World, service: ServiceRun): Promise<boolean>
       return Array.from({ length: world.inputs }, (_, input) => INPUT_PREFIX + input).every((key) => keys.has(key));
     }
     case 'queue': {
+      if (blocksGroups(service)) await checkDeadLetters(world, service);
       const { ready, delayed, active } = await queueOf(world.operator, service).stats();
       return ready + delayed + active === 0;
     }
@@ -101,13 +99,20 @@ async function hasRecovered(world: World, service: ServiceRun): Promise<boolean>
   }
 }
 
-async function checkJobs(world: World, service: ServiceRun): Promise<void> {
-  for await (const { id, error } of queueOf(world.operator, service).deadLetters()) {
+/** Also deletes the dead letters that block a group, as an operator would. */
+async function checkDeadLetters(world: World, service: ServiceRun): Promise<void> {
+  const queue = queueOf(world.operator, service);
+  for await (const { id, error } of queue.deadLetters()) {
     service.deadLetters.add(Number(id));
     const calls = callsFor(service, Number(id));
     if (!calls.some((call) => allowed.isFailureOfWork(call, world.now)))
       world.report(`healthy-job-dead:${codeOf(calls.at(-1)?.error)}`, service, `job ${id}: ${error}`);
+    if (blocksGroups(service)) await queue.deleteDeadLetter(id);
   }
+}
+
+async function checkJobs(world: World, service: ServiceRun): Promise<void> {
+  await checkDeadLetters(world, service);
   for (let job = 0; job < world.inputs; job += 1)
     if (!service.deadLetters.has(job) && !callsFor(service, job).some(isDone))
       world.report('job-vanishes', service, `job ${job}`);

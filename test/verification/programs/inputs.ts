@@ -7,6 +7,9 @@ export const INPUT_PREFIX = 'input/';
 /** Callbacks that end with `watch` wait for a write to this key. */
 export const APPROVAL_KEY = 'approval';
 
+/** A queue with groups also has this job without one. */
+const UNGROUPED_JOB = 3;
+
 const ANY_VALUE: StandardSchema<unknown> = {
   '~standard': { version: 1, vendor: 'programs', validate: (value) => ({ value }) },
 };
@@ -15,11 +18,19 @@ export function queueOf(client: Client, { name }: Pick<Service, 'name'>): Queue<
   return client.queue(name, { value: ANY_VALUE });
 }
 
+export function groupOf({ groups }: Service, job: number): string | undefined {
+  const hasGroup = groups !== undefined && job !== UNGROUPED_JOB;
+  return hasGroup ? `group-${job % groups}` : undefined;
+}
+
 /** Adds one job to each queue, and one key for the feeds. */
 export async function produce(world: World): Promise<void> {
-  const id = String(world.inputs++);
+  const job = world.inputs++;
+  const id = String(job);
   const timeout = 60_000;
   await world.operator.kv.put(INPUT_PREFIX + id, id, { timeout });
-  for (const service of world.services)
-    if (service.recipe === 'queue') await queueOf(world.operator, service).add(id, { id, timeout });
+  for (const service of world.services.filter(({ recipe }) => recipe === 'queue')) {
+    const group = groupOf(service, job);
+    await queueOf(world.operator, service).add(id, { id, timeout, ...(group !== undefined && { group }) });
+  }
 }

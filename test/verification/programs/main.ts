@@ -9,8 +9,9 @@ import { drawPlan as drawFindingsPlan } from './findings/draw.js';
 import type { Plan as FindingsPlan } from './findings/plan.js';
 import { runPlan as runFindingsPlan } from './findings/run.js';
 import { shrink as shrinkFindingsPlan } from './findings/shrink.js';
+import { withPlainQueues } from './groups.js';
 import type { Plan } from './plan.js';
-import { loadProduct } from './product.js';
+import { hasQueueGroups, loadProduct } from './product.js';
 import { type Result, runPlan } from './run.js';
 import { drawPlan as drawSharedPlan, type Plan as SharedPlan, smallerPlans } from './shared-locks/plan.js';
 import { runPlan as runSharedPlan } from './shared-locks/run.js';
@@ -57,8 +58,9 @@ else await search(await contractFamily());
 async function contractFamily(): Promise<Family<Plan>> {
   const product = await loadProduct(checkout);
   const baseline = flags.baseline === undefined ? undefined : await loadProduct(flags.baseline);
+  const drawsGroups = [checkout, flags.baseline ?? checkout].every(hasQueueGroups);
   return {
-    draw: drawPlan,
+    draw: (seed) => (drawsGroups ? drawPlan(seed) : withPlainQueues(drawPlan(seed))),
     run: (plan) => (baseline === undefined ? runPlan(product, plan) : compare(product, baseline, plan)),
     shrink,
   };

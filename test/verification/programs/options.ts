@@ -38,6 +38,8 @@ export const OPTIONS: readonly DrawnOption[] = [
   { name: 'rebalanceDelay', recipes: ['workSet'], probability: 0.3, values: [2_000, 20_000] },
   { name: 'attempts', recipes: ['queue'], probability: 1, values: [1, 3] },
   { name: 'concurrency', recipes: ['queue'], probability: 0.5, values: [3] },
+  { name: 'globalConcurrency', recipes: ['queue'], probability: 0.35, values: [1, 2, 2, 3] },
+  { name: 'skipDeadLetters', recipes: ['queue'], probability: 0.4, values: [true] },
   { name: 'jobTimeout', recipes: ['queue'], probability: 0.2, values: [30_000] },
   { name: 'jobTimeout', recipes: ['cron'], probability: 0.3, values: [8_000, 30_000] },
   { name: 'retries', recipes: ['cron'], probability: 0.5, values: [1] },

@@ -52,6 +52,8 @@ export interface Options {
   readonly stopTimeout?: number;
   readonly rebalanceDelay?: number;
   readonly attempts?: number;
+  readonly globalConcurrency?: number;
+  readonly skipDeadLetters?: boolean;
   readonly retries?: number;
   readonly steal?: boolean;
   readonly [name: string]: unknown;
@@ -62,6 +64,8 @@ export interface Service {
   readonly name: string;
   readonly recipe: Recipe;
   readonly options: Options;
+  /** The number of groups over which a queue's jobs are spread. Default: the jobs have no group. */
+  readonly groups?: number | undefined;
   /** The callbacks use these in turn. */
   readonly behaviors: readonly Behavior[];
 }

@@ -1,5 +1,5 @@
 /** Loads the code under test from a built checkout. The generator imports only types from the SDK. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
@@ -31,6 +31,10 @@ export interface Product {
 }
 
 const MODULES = ['client/index.js', 'client/integrations/fence/index.js', 'testing/index.js', 'proto/etcd/lease.js'];
+
+export function hasQueueGroups(checkout: string): boolean {
+  return existsSync(resolve(checkout, 'common/recipes/queue-groups.ts'));
+}
 
 /** `others` are further modules, whose exports the result has too. */
 export async function loadProduct(checkout: string, others: readonly string[] = []): Promise<Product> {

@@ -5,6 +5,7 @@ import { isGate } from '../../harness/seed.js';
 import { programsStep } from '../nightly/steps.js';
 import { CHOSEN_PLANS } from './findings/chosen-plans.js';
 import { drawPlan } from './draw.js';
+import { withPlainQueues } from './groups.js';
 import { isEdit } from './plan.js';
 
 /** A seed takes about a second. */
@@ -36,8 +37,8 @@ it.skipIf(isGate).each([
   [20405, 'a job awaits close in an outage, and the client stays open to record it'],
   [21346, 'a partition worker stops at the end of an outage'],
 ])('seed %d passes, in which %s', async (seed) => {
-  // A work set, `releaseOnDisconnect` or a callback that quits would change the timing that these seeds were recorded for.
-  const plan = drawPlan(seed);
+  // A work set, groups, `releaseOnDisconnect` or a callback that quits would change the timing that these seeds were recorded for.
+  const plan = withPlainQueues(drawPlan(seed));
   const services = plan.services
     .filter(({ recipe }) => recipe !== 'workSet')
     .map((service) => ({

@@ -55,6 +55,7 @@ function smallerServices(service: Service): readonly Service[] {
   );
   return [
     ...[...withoutOneItem(service.behaviors), ...simpler].map((behaviors) => ({ ...service, behaviors })),
+    ...(service.groups === undefined ? [] : [{ ...service, groups: undefined }]),
     ...withoutOneKey(service.options).map((options) => ({ ...service, options })),
   ];
 }

@@ -169,6 +169,10 @@ export function isSame(a: Finding, b: Finding): boolean {
   return a.check === b.check && a.service === b.service;
 }
 
+export function isDone({ isFinished, isInterrupted }: Call): boolean {
+  return isFinished === true && isInterrupted !== true;
+}
+
 export function isHeld({ owner }: Pick<Work, 'owner'>): boolean {
   try {
     owner.assertHeld();
