@@ -66,6 +66,10 @@ export const historyChannel = channel('quorate:history');
 const watches = channel('quorate:watch');
 const work = channel('quorate:work');
 
+export function areRequestsTraced(): boolean {
+  return requests.hasSubscribers;
+}
+
 export class TracedCaller implements Caller {
   readonly #caller: Caller;
 

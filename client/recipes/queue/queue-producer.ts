@@ -1,8 +1,9 @@
 /**
  * Sends the jobs of `add`. The jobs of a group keep the order of their calls. The first call in a turn of the event loop is
- * sent at once, and further ones share transactions.
+ * sent at once, and further ones share transactions, unless requests are traced: a request has only one parent span.
  */
 import { createDeferred, type Deferred } from '#common/deferred.js';
+import { areRequestsTraced } from '../../api/tracing.js';
 import type { Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { KeyedQueue } from '../../calls/keyed-queue.js';
@@ -97,10 +98,12 @@ export class QueueProducer {
 
   /** Accepts the call, or returns the transaction that it must wait for. */
   #trySubmit(call: Call): Promise<void> | undefined {
-    if (this.#batch !== undefined && !fits(call, this.#batch)) this.#flush({ calls: [], bytes: 0 });
+    const isAlone = areRequestsTraced();
+    if (this.#batch !== undefined && (isAlone || !fits(call, this.#batch))) this.#flush({ calls: [], bytes: 0 });
     const earlier = call.group === undefined ? undefined : this.#unconfirmed.get(call.group);
     if (earlier !== undefined) return earlier;
-    if (this.#batch === undefined) {
+    if (isAlone) void this.#send([call]);
+    else if (this.#batch === undefined) {
       void this.#send([call]);
       this.#batch = { calls: [], bytes: 0 };
       this.#deps.clock.defer(() => this.#flush(undefined));
