@@ -16,13 +16,15 @@ const SAMPLE_WEIGHT = 1 / 8;
 
 export class ClaimAhead {
   readonly #concurrency: number;
+  readonly #slotsMax: number;
   #slots = 0;
   #streak = 0;
   #jobMs = 0;
   #roundTripMs = 0;
 
-  constructor(concurrency: number) {
+  constructor(concurrency: number, globalConcurrency = Infinity) {
     this.#concurrency = concurrency;
+    this.#slotsMax = Math.min(SLOTS_MAX, globalConcurrency) - concurrency;
   }
 
   /** The number of additional slots. It only grows, until `reset`. */
@@ -43,7 +45,7 @@ export class ClaimAhead {
     const isStep = this.#streak >= STREAK_MIN && this.#streak >= 2 * this.#slots;
     if (!isStep) return;
     const jobsPerRoundTrip = (this.#concurrency * Math.min(this.#roundTripMs, WAIT_MS_MAX / 2)) / this.#jobMs;
-    const wanted = Math.min(this.#streak, Math.floor(jobsPerRoundTrip), SLOTS_MAX - this.#concurrency);
+    const wanted = Math.min(this.#streak, Math.floor(jobsPerRoundTrip), this.#slotsMax);
     this.#slots = Math.max(this.#slots, wanted);
   }
 

@@ -59,6 +59,8 @@ export class QueueConsumer<Value> {
   readonly #running = new Map<number, StoredJob>();
   /** The number of running jobs that have lost a consumer. A crash must not add losses to jobs that wait behind them. */
   #runningWithLoss = 0;
+  /** The group of each slot's latest job. */
+  readonly #lastGroups = new Map<number, string | undefined>();
   #backlogSeenAt = 0;
   #waitTimer: Timer | undefined;
   /** True while the consumer withdraws its slots, and neither starts nor takes jobs. */
@@ -74,7 +76,7 @@ export class QueueConsumer<Value> {
     this.#settings = settings;
     this.#rotation = new QueueRotation(worker, store.keys);
     this.#slots = new QueueSlots(worker, store, this.#rotation);
-    this.#ahead = new ClaimAhead(settings.concurrency);
+    this.#ahead = new ClaimAhead(settings.concurrency, settings.globalConcurrency);
     this.#changes = new ChangeSignal(worker.deps.clock);
     const acks = new QueueAcks(worker, (ms) => this.#ahead.onRoundTrip(ms));
     this.#attemptDeps = { worker, store, settings, acks, takesJobs: (slot) => this.#takesJobs && this.#uses(slot) };
@@ -233,12 +235,15 @@ export class QueueConsumer<Value> {
     // A key that is written again shows that an acknowledgement has found a further job.
     const isFromBacklog = kv.version > 1;
     if (isFromBacklog) this.#backlogSeenAt = startedAt;
+    // The next job of the same group stays in the slot only if no other job is ready, so further slots would stay empty.
+    const showsReadyJobs = isFromBacklog && (job.groupId === undefined || job.groupId !== this.#lastGroups.get(slot));
+    this.#lastGroups.set(slot, job.groupId);
     this.#running.set(slot, job);
     this.#runningWithLoss += Number(job.losses > 0);
     return () => {
       if (this.#running.get(slot) !== job) return;
       this.#running.delete(slot);
-      this.#ahead.onJob(clock.now() - startedAt, isFromBacklog && this.#runningWithLoss === 0 && !this.#isPaused);
+      this.#ahead.onJob(clock.now() - startedAt, showsReadyJobs && this.#runningWithLoss === 0 && !this.#isPaused);
       this.#runningWithLoss -= Number(job.losses > 0);
       this.#changes.notify();
     };

@@ -489,9 +489,9 @@ describe('a queue with groups', () => {
     ]);
   });
 
-  it('costs at most two log entries per job', async () => {
+  it.each([0, 10])('costs at most two log entries per job of %d ms', async (ms) => {
     const { cluster, queue, sleep, add, consume, started } = await start();
-    consume(() => sleep(10), { globalConcurrency: 1 });
+    consume(() => (ms === 0 ? undefined : sleep(ms)), { globalConcurrency: 1 });
     await add('first');
     await cluster.advance(1_000);
     const addEach = async () => {
