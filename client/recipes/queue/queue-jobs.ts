@@ -100,12 +100,12 @@ export class QueueJobs {
     const aside = `${keys.aside}${groupId}/`;
     let deleted = 0;
     for await (const { key } of deps.kv.scan({ prefix: aside }, left()))
-      deleted += Number(await this.#replace(prefix + key.slice(aside.length), isOfGroup, this.#forget, left));
+      deleted += Number(await this.#replace([prefix + key.slice(aside.length)], isOfGroup, this.#forget, left));
     deleted += await this.#deleteWaiting(groupId, left);
     const mark = await deps.kv.get(keys.heads + groupId, left());
     if (mark === null) return deleted;
     const places = [keys.active, keys.dead, keys.delayed, keys.ready];
-    return deleted + Number(await this.#replace(prefix, isOfGroup, this.#forget, left, places));
+    return deleted + Number(await this.#replace(places, isOfGroup, this.#forget, left));
   }
 
   /** Leaves the jobs that are added meanwhile, so that it ends beside a producer. */
@@ -150,30 +150,27 @@ export class QueueJobs {
 
   #replaceById({ id, state }: WantedJob, replace: Replace, options: CallOptions): Promise<boolean> {
     checkName('the ID of a job', id);
-    const { keys, prefix } = this.#store;
+    const { active, dead, delayed, ready, waiting } = this.#store.keys;
     const left = this.#timeLeft(options);
-    // The key of a dead letter has its ID, even if its value is no job.
-    if (state === 'dead')
-      return this.#replace(
-        `${keys.dead}${id}/`,
-        () => true,
-        (job, ...rest) => replace({ ...job, id }, ...rest),
-        left,
-      );
-    return this.#replace(state === undefined ? prefix : keys[state], (job) => job.id === id, replace, left);
+    if (state === 'dead') {
+      // The key of a dead letter has its ID, even if its value is no job.
+      const replaceLetter: Replace = (job, ...rest) => replace({ ...job, id }, ...rest);
+      return this.#replace([`${dead}${id}/`], () => true, replaceLetter, left);
+    }
+    const places = state === 'active' ? [active] : [active, dead, delayed, ready, waiting];
+    return this.#replace(places, (job) => job.id === id, replace, left);
   }
 
   /** Searches again if the job moves between the search and the write. */
   async #replace(
-    prefix: string,
+    places: readonly string[],
     matches: (job: StoredJob) => boolean,
     replace: Replace,
     left: TimeLeft,
-    places = this.#places,
   ): Promise<boolean> {
     const { deps } = this.#store;
     for (;;) {
-      const kv = await this.#find(prefix, places, matches, left());
+      const kv = await this.#find(places, matches, left);
       if (kv === undefined) return false;
       const { ops, conditions = [] } = await replace(decodeJob(kv), kv, left);
       const txn = deps
@@ -184,20 +181,20 @@ export class QueueJobs {
     }
   }
 
+  /** Reads all places at one revision, because a job can move from a later place to an earlier one. */
   async #find(
-    prefix: string,
     places: readonly string[],
     matches: (job: StoredJob) => boolean,
-    options: CallOptions,
+    left: TimeLeft,
   ): Promise<KeyValue | undefined> {
-    for await (const kv of this.#store.deps.kv.scan({ prefix }, options))
-      if (places.some((place) => kv.key.startsWith(place)) && matches(decodeJob(kv))) return kv;
+    const { deps, keys } = this.#store;
+    const snapshot = places.length > 1 && {
+      revision: (await deps.txn().then(get(keys.depth)).commit(left())).revision,
+    };
+    for (const prefix of places)
+      for await (const kv of deps.kv.scan({ prefix }, { ...left(), ...snapshot }))
+        if (matches(decodeJob(kv))) return kv;
     return undefined;
-  }
-
-  get #places(): readonly string[] {
-    const { active, dead, delayed, ready, waiting } = this.#store.keys;
-    return [active, dead, delayed, ready, waiting];
   }
 
   #timeLeft({ signal, timeout = this.#store.deps.timeoutMs }: CallOptions): TimeLeft {

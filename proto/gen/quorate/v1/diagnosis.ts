@@ -440,7 +440,9 @@ export interface StuckWork {
    *   run-hung            a run of a schedule does not end, and has blocked `count` later runs
    *   run-interrupted     since the last success, `count` runs of a schedule were interrupted or lost, and not repeated
    *   dead-letters        a queue has `count` dead letters
-   *   no-consumer         `count` jobs could run, but their queue has no consumer
+   *   no-consumer         `count` jobs could run, but their queue has no consumer that can get them
+   *   groups-blocked      dead letters block `count` groups of a queue
+   *   group-backlog       `count` jobs wait in deep groups of a queue
    *   feed-stalled        changes wait for a feed whose cursor does not advance
    *   partitions-unowned  `count` partitions of a set have no owner
    *   partitions-failing  the runs of `count` partitions of a set keep failing
@@ -467,7 +469,7 @@ export interface StuckWork {
   client: string;
   /**
    * The error of the newest failed run, or of the first dead letter. For `items-unowned`, the limit that a worker has
-   * reached. May be empty.
+   * reached. For `no-consumer`, why the consumers get no job. May be empty.
    */
   error: string;
   /** For `work-stalled`, the kind of object: `lock`, `queue`, `partition-set` or `work-set`. */
@@ -497,9 +499,9 @@ export interface StuckWork {
 
 /** One of the partitions or items that a problem concerns. */
 export interface StuckItem {
-  /** The number of the partition in decimal, or the ID of the item, as in the set's keys. */
+  /** The number of the partition in decimal, the ID of the item as in the set's keys, or the percent-encoded group. */
   name: Buffer;
-  /** The number of its failed runs in a row, or of its stalls. */
+  /** The number of its failed runs in a row, of its stalls, or of the attempts of the job that blocks the group. */
   failures: number;
   /** The name of the client of the newest failure. */
   client: string;
