@@ -6,9 +6,9 @@ import { type Call, callsFor, isDone, isHeld, type ServiceRun, type World } from
 
 /** Returns the plan whose queues have no groups and no limit. Its other draws stay the same. */
 export function withPlainQueues(plan: Plan): Plan {
-  const services = plan.services.map(({ groups: _, options, ...service }) => {
-    const { globalConcurrency: _limit, skipDeadLetters: _skips, ...others } = options;
-    return { ...service, options: others };
+  const services = plan.services.map((service) => {
+    const { globalConcurrency: _limit, skipDeadLetters: _skips, ...options } = service.options;
+    return { ...service, groups: undefined, options };
   });
   return { ...plan, services };
 }

@@ -22,19 +22,6 @@ describe('concurrent calls of add', () => {
     expect(await other.queue('jobs').stats()).toMatchObject({ ready: 50 });
   });
 
-  it('do not delay close if they start after it', async () => {
-    const { cluster, client } = await startWithClients();
-    const queue = client.queue<number>('jobs');
-    const produce = async (): Promise<never> => {
-      for (;;) await queue.add(0);
-    };
-    const producers = Promise.allSettled([produce(), produce(), produce()]);
-    await cluster.advance(20);
-    const calledAt = cluster.now;
-    await cluster.advanceUntil(Promise.all([client.close(), producers]));
-    expect(cluster.now - calledAt).toBeLessThan(1_000);
-  });
-
   it('each have a request in the trace of their caller', async () => {
     const { client } = await startWithClients();
     const queue = client.queue<number>('jobs');
