@@ -4,6 +4,7 @@
  * order, in one revision. An expiry or checkpoint entry is valid only in the term of the leader that proposed it, and
  * only for the lease created by the grant entry that it names.
  */
+import { formatSlot } from '../../../common/recipes/queue.js';
 import type {
   Command,
   LeaseCheckpointCommand,
@@ -270,6 +271,10 @@ function listing(revision: number, ids: Iterable<string>): string {
 function leaseInQueue(op: LoggedEntry['command'] | TxnOp, key: string): bigint | undefined {
   if (op.kind === 'txn')
     return op.success.map((inner) => leaseInQueue(inner, key)).find((lease) => lease !== undefined);
-  if ((op.kind !== 'enqueue' && op.kind !== 'claim') || !key.startsWith(op.key)) return undefined;
-  return op.kind === 'claim' && key.startsWith(`${op.key}idle/`) ? op.lease : 0n;
+  const isQueueOp = op.kind === 'enqueue' || op.kind === 'claim' || op.kind === 'dispatch';
+  if (!isQueueOp || !key.startsWith(op.key)) return undefined;
+  if (!key.startsWith(`${op.key}idle/`)) return 0n;
+  // A transaction can have the claims of many slots, with and without a lease.
+  const isOwnSlot = op.kind === 'claim' && key === `${op.key}idle/${formatSlot(op.slot)}/${op.consumer}`;
+  return isOwnSlot ? op.lease : undefined;
 }

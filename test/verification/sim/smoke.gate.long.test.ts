@@ -6,6 +6,7 @@ import { FAILOVER_SEEDS } from './plan/draw-failover.js';
 import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
 import { LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
 import { drawPlan } from './plan/draw-plan.js';
+import { QUEUE_GROUP_SEEDS } from './plan/draw-queue-groups.js';
 import { RECIPE_SEEDS } from './plan/draw-recipes.js';
 import { BACKUP_SEEDS, RESTORE_SEEDS } from './plan/draw-restore.js';
 import { failureText } from './runner/report-lines.js';
@@ -31,6 +32,14 @@ const EXPIRING_LOCK_COUNTERS = [
   'sdk extensions by owner, held',
   'sdk releases by owner, held',
   'restored locks expired',
+];
+
+const QUEUE_GROUP_COUNTERS = [
+  'group jobs claimed ahead',
+  'group limit reached',
+  'group dead letters kept',
+  'group dead letters skipped',
+  'group jobs canceled',
 ];
 
 async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult[]> {
@@ -64,6 +73,11 @@ it('simulated expiring locks end on time under faults, and after a restore', asy
   ]);
   const counted = results.flatMap(({ counts }) => Object.keys(counts).filter((name) => counts[name] !== 0));
   expect(counted).toEqual(expect.arrayContaining(EXPIRING_LOCK_COUNTERS));
+});
+
+it('a simulated queue keeps the order of its groups and its limit under faults', async () => {
+  const results = await passedRuns([21, 26, 32].map((offset) => QUEUE_GROUP_SEEDS.from + offset));
+  expect(results.flatMap(({ counts }) => Object.keys(counts))).toEqual(expect.arrayContaining(QUEUE_GROUP_COUNTERS));
 });
 
 it('simulated SDK recipes resume without an operator after their data fills the storage quota and the heap', async () => {

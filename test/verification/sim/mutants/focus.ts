@@ -8,6 +8,7 @@ import { drawFleet, FLEET_SEEDS, type FleetScenario } from '../plan/draw-fleet.j
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.js';
 import { drawOverload, OVERLOAD_SEEDS, type OverloadScenario } from '../plan/draw-overload.js';
+import { QUEUE_GROUP_SEEDS } from '../plan/draw-queue-groups.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
 import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
@@ -61,6 +62,7 @@ export const SLICES_WITH_LEASES: Focus = { from: 4_240_000_000, clients: 'leaseC
 export const DISK_LOSS: Focus = { from: 4_250_000_000, needs: strong('diskLoss') };
 export const SLICES: Focus = { from: 4_260_000_000 };
 export const RECIPES: Focus = { from: RECIPE_SEEDS.from, isNarrow: true, needs: ({ voters }) => voters <= 3 };
+export const QUEUE_GROUPS: Focus = { from: QUEUE_GROUP_SEEDS.from, isNarrow: true };
 export const FAULTY_RECIPES: Focus = {
   ...RECIPES,
   needs: (plan) => plan.voters <= 3 && strong('pause', 'partitionSymmetric', 'messageDelay')(plan),

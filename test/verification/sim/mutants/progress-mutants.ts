@@ -31,7 +31,7 @@ export const PROGRESS_MUTANTS: readonly FocusedMutant[] = [
     focus: queueWith('poison job'),
     hazard: 'A poison job takes its neighbors to the dead letters.',
     replacements: [
-      { file: 'client/recipes/queue/queue-consumer.ts', find: 'GROUP_DIVISOR = 4', replace: 'GROUP_DIVISOR = 1' },
+      { file: 'client/recipes/queue/queue-consumer.ts', find: 'SUSPECTS_DIVISOR = 4', replace: 'SUSPECTS_DIVISOR = 1' },
     ],
   },
   {
@@ -67,7 +67,13 @@ export const PROGRESS_MUTANTS: readonly FocusedMutant[] = [
     name: 'rerun dropped at the acknowledgement',
     focus: queueWith('reruns'),
     hazard: 'The newest state of an ID is never handled.',
-    replacements: [{ file: 'state/txn/queue.ts', find: 'completes ? rerunOf(', replace: 'op.token < 0 ? rerunOf(' }],
+    replacements: [
+      {
+        file: 'state/txn/queue.ts',
+        find: 'completed && rerunOf(writer, prefix, op.id)',
+        replace: "completed && rerunOf(writer, prefix, '')",
+      },
+    ],
   },
   {
     name: 'job delays use the wall clock of one member',

@@ -1,9 +1,10 @@
 /** Mutants of registries, partitions, queues and feeds. */
-import { FEED_WITHOUT_SINK, workWith } from './focus.js';
+import { FEED_WITHOUT_SINK, QUEUE_GROUPS, workWith } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 const FEED = 'client/recipes/feed/feed.ts';
 const QUEUE = 'state/txn/queue.ts';
+const QUEUE_WRITER = 'state/txn/queue-writer.ts';
 
 export const WORK_MUTANTS: readonly Mutant[] = [
   {
@@ -55,8 +56,8 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/queue/queue-attempt.ts',
-        find: 'this.#endOp(false), move)',
-        replace: 'this.#endOp(true))',
+        find: 'worker.deps.txn().then(end, move)',
+        replace: 'worker.deps.txn().then(this.#endOp(true))',
       },
     ],
   },
@@ -91,6 +92,24 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     focus: workWith('queue'),
     hazard: 'An empty queue becomes full.',
     replacements: [{ file: QUEUE, find: 'depthOf(writer, prefix) - 1', replace: 'depthOf(writer, prefix)' }],
+  },
+  {
+    name: 'queue group: a retry goes behind the next job',
+    focus: QUEUE_GROUPS,
+    hazard: 'The later jobs of a group overtake a job that has failed.',
+    replacements: [
+      {
+        file: QUEUE,
+        find: 'headOf !== undefined && op.leavesGroup === true',
+        replace: "headOf !== undefined && (op.leavesGroup === true || op.place.startsWith('delayed/'))",
+      },
+    ],
+  },
+  {
+    name: 'queue group: a new slot ignores the limit',
+    focus: QUEUE_GROUPS,
+    hazard: 'A consumer that opens a slot gets a job beyond `globalConcurrency`.',
+    replacements: [{ file: QUEUE_WRITER, find: 'this.#hasRoom(replaces ? 0 : 1)', replace: 'this.#hasRoom(0)' }],
   },
   {
     name: 'feed committed before its batch',

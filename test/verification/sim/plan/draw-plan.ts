@@ -7,6 +7,7 @@ import { withExpiringLocks } from './draw-expiring-locks.js';
 import { withDrill } from './draw-failover.js';
 import { withMemberClocks } from './draw-member-clocks.js';
 import { withOverload } from './draw-overload.js';
+import { withQueueGroups } from './draw-queue-groups.js';
 import { withRecipes } from './draw-recipes.js';
 import { drawQuotaBytes } from './draw-quota.js';
 import { drawDiskLoss, hasOnlyWriters } from './draw-disk-loss.js';
@@ -89,7 +90,7 @@ export function drawPlan(seed: number): Plan {
     appendBytesMax: Math.floor(longTail(random, 64, 64 * 1024)),
     inflightMessagesMax: 1 + Math.floor(longTail(random, 0, 64)),
   });
-  return withOverload(withDrill(withMemberClocks(withExpiringLocks(plan))));
+  return withOverload(withDrill(withMemberClocks(withExpiringLocks(withQueueGroups(plan)))));
 }
 
 function drawFaults(random: Random): Plan['faults'] {

@@ -14,6 +14,7 @@ import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.js';
 import { OUTAGE_SEEDS, OUTAGE_TAKEOVERS_FROM } from './draw-outages.js';
 import { OVERLOAD_SEEDS } from './draw-overload.js';
 import { USERS_FROM_SEED } from './draw-plan.js';
+import { QUEUE_GROUP_SEEDS } from './draw-queue-groups.js';
 import { QUOTA_FROM_SEED } from './draw-quota.js';
 import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from './draw-recipes.js';
 import { REFUSAL_SEEDS } from './draw-refusals.js';
@@ -47,10 +48,10 @@ export const PROFILES: readonly Profile[] = [
   { name: 'disk-loss', from: ONLY_WRITERS_FROM_SEED, to: DISK_SLICE_SEEDS.from, share: 4 },
   { name: 'disk-loss-slices', from: DISK_SLICE_SEEDS.from, to: SNAPSHOT_REPLAY_SEEDS.from, share: 2 },
   { name: 'snapshot-replay', ...SNAPSHOT_REPLAY_SEEDS, share: 3 },
-  { name: 'recipes', from: RECIPE_SEEDS.from, to: WRONG_CLOCK_SEEDS.from, share: 6 },
+  { name: 'recipes', from: RECIPE_SEEDS.from, to: WRONG_CLOCK_SEEDS.from, share: 5 },
   { name: 'progress', ...WRONG_CLOCK_SEEDS, share: 4 },
   { name: 'disconnect', from: DISCONNECT_SEEDS_FROM, to: WORK_SEEDS_FROM, share: 4 },
-  { name: 'work', from: WORK_SEEDS_FROM, to: MIRROR_SEEDS_FROM, share: 6 },
+  { name: 'work', from: WORK_SEEDS_FROM, to: MIRROR_SEEDS_FROM, share: 5 },
   { name: 'mirrors', from: MIRROR_SEEDS_FROM, to: RECIPE_SEEDS.to, share: 2 },
   { name: 'full-store', ...FULL_STORE_SEEDS, share: 7 },
   { name: 'failover', from: FAILOVER_SEEDS.from, to: TWO_SLOW_LEADERS_SEEDS_FROM, share: 4 },
@@ -64,6 +65,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'restore', ...RESTORE_SEEDS, share: 1 },
   { name: 'outages', from: OUTAGE_SEEDS.from, to: OUTAGE_TAKEOVERS_FROM, share: 1 },
   { name: 'outage-takeovers', from: OUTAGE_TAKEOVERS_FROM, to: OUTAGE_SEEDS.to, share: 1 },
+  { name: 'queue-groups', ...QUEUE_GROUP_SEEDS, share: 2 },
 ];
 
 /** Yields `count` seeds. The profiles take turns, and each yields consecutive seeds from its `offset`. */

@@ -4,6 +4,7 @@
  * compare what the processes saw with the log.
  */
 import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
+import { isQueueGroupSeed } from '../plan/draw-queue-groups.js';
 import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM, progressWorkloadOf } from '../plan/draw-recipes.js';
 import type { Plan } from '../plan/plan-types.js';
 import { isLimiterSeed } from '../plan/draw-member-clocks.js';
@@ -12,6 +13,7 @@ import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-dep
 import { makeBadJobWorkload } from './bad-job-workload.js';
 import { makeDisconnectWorkload } from './disconnect-workload.js';
 import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.js';
+import { GroupWorkload } from './group-workload.js';
 import { type Process, ProcessPool } from './process-pool.js';
 import { RecipeChecks } from './recipe-checks.js';
 import { makeLimiterWorkload } from './recipe-limiter-workload.js';
@@ -24,6 +26,7 @@ const LIVES_MS = [5_000, 15_000, 60_000] as const;
 
 export const makeRecipeWorkload: MakeWorkload = (plan, deps) => {
   if (isDisconnectSeed(plan.seed)) return makeDisconnectWorkload(plan, deps);
+  if (isQueueGroupSeed(plan.seed)) return new GroupWorkload(plan, deps);
   const progress = progressWorkloadOf(plan.seed);
   if (progress !== undefined) return (progress === 'surge' ? makeSurgeWorkload : makeBadJobWorkload)(plan, deps);
   const store = drawFullStore(plan.seed);

@@ -229,7 +229,7 @@ export interface WorkloadDeps {
 }
 
 export interface Workload {
-  /** Runs a drill, which injects its own faults before the fault phase. */
+  /** Runs before the fault phase: a drill, which injects its own faults, or a warm-up. */
   run?(): Promise<void>;
   /** If set, the NOSPACE alarms end only when `proveLive` has drained the store, which may take this long. */
   readonly drainMs?: number;
