@@ -99,8 +99,9 @@ export const CLAIM: OpKind<ClaimOp> = {
     return isCurrent ? undefined : refuse('FENCED', `the attempt with token ${op.token} has ended`);
   },
   measure: (op, size, store) =>
-    // With groups, a claim also moves the next job of a group up.
-    measureJobs(op.key, store.level < GROUP_LEVEL ? 1 : 2, size) ??
+    measureJobs(op.key, 1, size) ??
+    // With groups, a claim also moves the next job of a group up, and can close its slot and fill another.
+    (store.level < GROUP_LEVEL ? undefined : (measureJobs(op.key, 1, size) ?? measure(op.key, 0, size))) ??
     measureRerun(op.key, rerunOf(store, op.key, op.id), size) ??
     size.attach(slotKeys(op).idle, op.lease),
   execute(op, writer) {

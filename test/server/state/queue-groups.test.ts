@@ -191,6 +191,18 @@ describe('the operations for groups and limits', () => {
     expect(growthOf(txn([dispatch({ limit: 0, group: 'a' })]), queue.machine)).toBeUndefined();
   });
 
+  it('measure a claim that closes its slot, advances a group and fills two other slots', ({ onTestFinished }) => {
+    const queue = new TestQueue();
+    queue.run(claim('c'), claim('d'));
+    queue.run(put('q/active/old/0000', grouped('a1')), put('q/heads/a'), put('q/waiting/a/1', grouped('a2')));
+    queue.run(put('q/ready/1', plain('x')));
+    const addWrite = vi.spyOn(WriteSize.prototype, 'addWrite');
+    onTestFinished(() => addWrite.mockRestore());
+    const { events } = queue.apply(txn([queue.ack('old')]));
+    expect(events).toHaveLength(9);
+    expect(sum(addWrite.mock.calls.map(([, count = 1]) => count))).toBeGreaterThanOrEqual(events.length);
+  });
+
   it('accept any keys under the prefix, and write no more than they have measured', ({ onTestFinished }) => {
     const addWrite = vi.spyOn(WriteSize.prototype, 'addWrite');
     onTestFinished(() => addWrite.mockRestore());
