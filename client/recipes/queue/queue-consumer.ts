@@ -86,10 +86,13 @@ export class QueueConsumer<Value> {
     const worker = this.#worker;
     const { globalConcurrency = 0 } = this.#settings;
     const storedLimit = await this.#announce(false, worker.signal);
+    const consumers = worker.follow({ prefix: this.#store.keys.consumers });
+    void worker.spawn(
+      new QueueUpkeep(worker, this.#store, this.#settings.skipDeadLetters, consumers, lostInOutage).run(),
+    );
+    // The other consumers may rely on the upkeep of this one while it waits here.
     if (onLimitStored !== undefined && storedLimit !== globalConcurrency) await this.#storeLimit(globalConcurrency);
     onLimitStored?.();
-    const consumers = worker.follow({ prefix: this.#store.keys.consumers });
-    void worker.spawn(new QueueUpkeep(worker, this.#store, this.#settings, consumers, lostInOutage).run());
     void worker.spawn(this.#rotation.run(consumers));
     void worker.spawn(this.#slots.watch(() => this.#onSlotsChanged()));
     await worker.spawn(worker.repeat(this.#changes, () => this.#step()));

@@ -1,10 +1,9 @@
 /** The duties of a queue's oldest consumer: it requeues the jobs of dead consumers and due jobs, and repairs groups. */
 import { decodeConsumer, decodeJob, type StoredJob } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
-import { cmp, type Condition, del } from '../../api/txn.js';
+import { cmp, type Condition, del, get } from '../../api/txn.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { repairGroups } from './group-repair.js';
-import type { ConsumerSettings } from './queue-attempt.js';
 import { isUnchanged } from './queue-jobs.js';
 import { BACK, frontPlace, type QueueStore } from './queue-store.js';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.js';
@@ -21,12 +20,10 @@ const SLEEP_MS_MAX = 60_000;
 /** The longest wait for the other consumers after an outage. A shorter TTL replaces it. */
 const RETURN_MS_MAX = 10_000;
 
-type UpkeepSettings = Pick<ConsumerSettings<unknown>, 'globalConcurrency' | 'skipDeadLetters'>;
-
 export class QueueUpkeep {
   readonly #worker: Worker;
   readonly #store: QueueStore;
-  readonly #settings: UpkeepSettings;
+  readonly #skipsDeadLetters: boolean;
   readonly #consumers: FollowedRange;
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
@@ -40,13 +37,13 @@ export class QueueUpkeep {
   constructor(
     worker: Worker,
     store: QueueStore,
-    settings: UpkeepSettings,
+    skipsDeadLetters: boolean,
     consumers: FollowedRange,
     lostInOutage: string | undefined,
   ) {
     this.#worker = worker;
     this.#store = store;
-    this.#settings = settings;
+    this.#skipsDeadLetters = skipsDeadLetters;
     this.#consumers = consumers;
     const waitsUntil = worker.deps.clock.now() + Math.min(worker.lease.ttlMs, RETURN_MS_MAX);
     if (lostInOutage !== undefined) this.#outage = { ownKey: this.#consumerKey(lostInOutage), waitsUntil };
@@ -69,7 +66,7 @@ export class QueueUpkeep {
       }
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());
-      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#settings.skipDeadLetters));
+      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#skipsDeadLetters));
     }
     const returnMs = (): number => (this.#outage?.waitsUntil ?? Infinity) - this.#worker.deps.clock.now();
     if (returnMs() <= 0) {
@@ -89,7 +86,9 @@ export class QueueUpkeep {
     const worker = this.#worker;
     const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
-    const { entries, revision } = await worker.send((options) => kv.list({ prefix }, { ...options, keysOnly: true }));
+    const read = worker.deps.txn().then(get({ prefix }, { keysOnly: true }), get(this.#store.keys.limit));
+    const { results, revision } = await worker.commit(read);
+    const [{ entries } = { entries: [] }, limit] = results;
     const place = frontPlace(revision);
     const consumerOf = (key: string): string => this.#consumerKey(key.slice(prefix.length).split('/')[0] ?? '');
     const jobCounts = new Map<string, number>();
@@ -109,7 +108,7 @@ export class QueueUpkeep {
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, error === undefined ? 'recovered' : 'dead');
     }
     // A consumer that has left may have raised the limit, or lost a job to an operator, without filling the free slots.
-    if (this.#settings.globalConcurrency !== undefined) await this.#store.fillSlots(worker);
+    if (limit !== null) await this.#store.fillSlots(worker);
   }
 
   async #watchDelayed(): Promise<void> {
@@ -152,10 +151,7 @@ export class QueueUpkeep {
     ...conditions: Condition[]
   ): Promise<boolean> {
     const areUnchanged = jobs.map(([kv]) => isUnchanged(kv));
-    const ops = jobs.flatMap(([kv, job]) => [
-      del(kv.keyBytes),
-      this.#store.move(job, place, this.#settings.skipDeadLetters),
-    ]);
+    const ops = jobs.flatMap(([kv, job]) => [del(kv.keyBytes), this.#store.move(job, place, this.#skipsDeadLetters)]);
     return (
       await this.#worker.commit(
         this.#store.deps

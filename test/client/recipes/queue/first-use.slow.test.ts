@@ -17,3 +17,17 @@ it('a consumer with globalConcurrency waits for a member that is down, and then 
   await cluster.advance(30_000);
   expect(events).toEqual(['first']);
 });
+
+it('that consumer requeues due jobs for the others while it waits', async () => {
+  const cluster = await startCluster({ members: 3 });
+  await cluster.members[0]?.crash();
+  await cluster.advance(5_000);
+  const queue = (await cluster.connect('a')).queue<string>('mail');
+  const started: string[] = [];
+  void queue.process(() => undefined, { globalConcurrency: 1 });
+  await cluster.advance(1_000);
+  void queue.process((job) => started.push(job.value));
+  await queue.add('delayed', { delay: 1_000 });
+  await cluster.advance(10_000);
+  expect(started).toEqual(['delayed']);
+});
