@@ -5,7 +5,7 @@ import { markSeen } from './seen-aborts.js';
  * leak at 11 concurrent calls.
  */
 interface Waiting {
-  readonly callbacks: Set<{ readonly run: () => void; readonly endsCall: boolean }>;
+  readonly callbacks: Set<{ run: () => void; readonly endsCall: boolean }>;
   readonly listener: () => void;
 }
 
@@ -32,6 +32,8 @@ export function onAbort(
   const entry = { run: callback, endsCall: options === undefined };
   waiting.callbacks.add(entry);
   return () => {
+    // V8 keeps the discarded tables of a long-lived Set until a full collection, and with them all that `run` refers to.
+    entry.run = ignore;
     if (!waiting.callbacks.delete(entry) || waiting.callbacks.size > 0) return;
     signal.removeEventListener('abort', waiting.listener);
     waitingAt.delete(signal);

@@ -1,13 +1,12 @@
 /** The argument of a queue's function. */
 import { withDigest } from '#common/platform/item-id.js';
 import { GROUP_BYTES_MAX, groupOfId } from '#common/recipes/queue-groups.js';
-import type { StoredJob } from '#common/recipes/queue.js';
 import { DIGEST_MARK } from '#common/recipes/work-sets.js';
 import type { Op } from '../../api/txn.js';
-import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from '../workers/assignment.js';
 import { fenceNameOf } from '../workers/fence-name.js';
 import type { Worker } from '../workers/worker.js';
+import type { Arrival } from './queue-slots.js';
 import type { QueueStore } from './queue-store.js';
 
 /**
@@ -39,8 +38,8 @@ export class JobAssignment extends Assignment {
   readonly group: string | undefined;
   readonly #store: QueueStore;
 
-  constructor(kv: KeyValue, { id, groupId }: StoredJob, worker: Worker, store: QueueStore, onGone: () => void) {
-    super(kv.key, kv.modRevision, worker, onGone);
+  constructor({ key, kv, job: { id, groupId } }: Arrival, worker: Worker, store: QueueStore, onGone: () => void) {
+    super(key, kv.modRevision, worker, onGone);
     this.id = id;
     this.group = groupId === undefined ? undefined : groupOfId(groupId);
     this.#store = store;

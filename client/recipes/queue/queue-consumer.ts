@@ -143,8 +143,7 @@ export class QueueConsumer<Value> {
   }
 
   #onSlotsChanged(): void {
-    for (const { arrival, attempt } of this.#started)
-      if (this.#slots.hasLeft(arrival.kv.key, arrival.kv.modRevision)) attempt.onJobGone();
+    for (const { arrival, attempt } of this.#started) if (this.#slots.hasLeft(arrival)) attempt.onJobGone();
     this.#changes.notify();
   }
 
@@ -207,9 +206,9 @@ export class QueueConsumer<Value> {
 
   #begin(arrival: Arrival): Attempt<Value> {
     this.#slots.take(arrival);
-    const { kv, job } = arrival;
+    const token = arrival.kv.modRevision;
     const rank = (this.#takenJobs += 1);
-    return new Attempt(this.#attemptDeps, kv, job, () => frontPlace((this.#returnToken ??= kv.modRevision), rank));
+    return new Attempt(this.#attemptDeps, arrival, () => frontPlace((this.#returnToken ??= token), rank));
   }
 
   #start(arrival: Arrival): Promise<unknown> {
@@ -277,7 +276,7 @@ export class QueueConsumer<Value> {
   ): Promise<readonly Arrival[]> {
     // The acknowledgements that are not sent yet can take further jobs.
     this.#attemptDeps.acks.flush();
-    const arrivals = (await this.#slots.withdraw(slots)).filter(({ kv }) => this.#slots.isNew(kv));
+    const arrivals = (await this.#slots.withdraw(slots)).filter((arrival) => this.#slots.isNew(arrival));
     const kept = keep(arrivals);
     const handBack = async (arrival: Arrival): Promise<void> => {
       await this.#begin(arrival).handBack();

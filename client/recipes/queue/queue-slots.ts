@@ -14,6 +14,8 @@ import type { QueueStore } from './queue-store.js';
 /** A job that is in a slot and has not started. */
 export interface Arrival {
   readonly slot: number;
+  /** The key of `kv`, which decodes it on every read. */
+  readonly key: string;
   readonly kv: KeyValue;
   readonly job: StoredJob;
   readonly arrivedAt: number;
@@ -67,9 +69,9 @@ export class QueueSlots {
     }
   }
 
-  /** Whether the watch has shown that the job with `token` has left the slot `key`. */
-  hasLeft(key: string, token: number): boolean {
-    return this.#mirror.revision > token && this.#mirror.keys.get(key)?.modRevision !== token;
+  /** Whether the watch has shown that a job has left its slot. */
+  hasLeft({ key, kv }: Arrival): boolean {
+    return this.#mirror.revision > kv.modRevision && this.#mirror.keys.get(key)?.modRevision !== kv.modRevision;
   }
 
   /** Whether no later job than `arrival` has been taken from its slot. */
@@ -77,8 +79,8 @@ export class QueueSlots {
     return this.#tokens.get(slot) === kv.modRevision;
   }
 
-  isNew({ key, modRevision }: KeyValue): boolean {
-    return modRevision > (this.#tokens.get(slotOf(key)) ?? 0);
+  isNew({ slot, kv }: Arrival): boolean {
+    return kv.modRevision > (this.#tokens.get(slot) ?? 0);
   }
 
   /** Records that the consumer starts a job, or hands it back. */
@@ -126,12 +128,15 @@ export class QueueSlots {
     if (batch.kind !== 'events') return;
     const arrivedAt = this.#worker.deps.clock.now();
     for (const event of batch.events) {
-      const slot = slotOf(event.kind === 'put' ? event.kv.key : event.key);
-      const hadArrival = this.arrivals.delete(slot);
       if (event.kind === 'put') {
-        if (this.isNew(event.kv)) this.#add({ slot, kv: event.kv, job: decodeJob(event.kv), arrivedAt });
-        // An operator who removes a job leaves its slot closed.
-      } else if (hadArrival) this.open.delete(slot);
+        const arrival = arrivalOf(event.kv, arrivedAt);
+        this.arrivals.delete(arrival.slot);
+        if (this.isNew(arrival)) this.#add(arrival);
+        continue;
+      }
+      const slot = slotOf(event.key);
+      // An operator who removes a job leaves its slot closed.
+      if (this.arrivals.delete(slot)) this.open.delete(slot);
       else this.#rotation.onEmptied(slot, event.revision);
     }
   }
@@ -147,16 +152,14 @@ export class QueueSlots {
 
   #add(arrival: Arrival): void {
     // Another program can write any key under the consumer's prefix.
-    if (arrival.kv.key !== this.#prefix + formatSlot(arrival.slot)) return;
+    if (arrival.key.slice(this.#prefix.length) !== formatSlot(arrival.slot)) return;
     this.arrivals.set(arrival.slot, arrival);
     this.open.add(arrival.slot);
   }
 
   #arrivalsOf(filled: readonly KeyValue[]): readonly Arrival[] {
     const arrivedAt = this.#worker.deps.clock.now();
-    const arrivals = filled
-      .filter((kv) => this.isNew(kv))
-      .map((kv) => ({ slot: slotOf(kv.key), kv, job: decodeJob(kv), arrivedAt }));
+    const arrivals = filled.map((kv) => arrivalOf(kv, arrivedAt)).filter((arrival) => this.isNew(arrival));
     // The jobs of one transaction have the same revision, and only the watch shows their order.
     const places = new Map(Array.from(this.arrivals.keys(), (slot, place) => [slot, place]));
     const placeOf = ({ slot }: Arrival): number => places.get(slot) ?? places.size + slot;
@@ -168,6 +171,11 @@ export class QueueSlots {
     const arrival = this.arrivals.get(slot);
     if (arrival !== undefined && arrival.kv.modRevision <= revision) this.arrivals.delete(slot);
   }
+}
+
+function arrivalOf(kv: KeyValue, arrivedAt: number): Arrival {
+  const { key } = kv;
+  return { slot: slotOf(key), key, kv, job: decodeJob(kv), arrivedAt };
 }
 
 function chunksOf(slots: readonly number[], size: number): readonly (readonly number[])[] {
