@@ -146,7 +146,7 @@ it.each(['builtin', 'grpc-js'])(
     expect(await post(waiting, 'kv/range', { key: 'aw==', serializable: true })).toContain('no leader');
     for (const target of [waiting, url]) {
       const options = { timeout: 300, connectTimeout: 300 };
-      const read = connect(target, options).then((other) => other.kv.get('k').finally(() => other.close()));
+      const read = connect(target, options).then((other) => other.kv.get('k').finally(() => void other.close()));
       await expect(read).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) });
     }
 

@@ -49,7 +49,7 @@ async function shareBacklog(current: Client, old: Client, name: string): Promise
     const run = ({ value }: Job<string>): Promise<unknown> => isOpen.promise.then(() => runs[at]?.push(value));
     stops.push(await consume(queue, run, { concurrency: 2 }));
   }
-  await Promise.all(values.map((value, at) => queues[at % 2]?.add(value)));
+  await Promise.all(values.map(async (value, at) => queues[at % 2]?.add(value)));
   const { revision } = await current.kv.put('start', '');
   isOpen.resolve();
   for (const queue of queues) await expect.poll(() => queue.stats(), PATIENT).toMatchObject(EMPTY);

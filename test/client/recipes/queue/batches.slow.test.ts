@@ -157,7 +157,10 @@ describe('a consumer of short jobs', () => {
     await cluster.advance(100);
     heal();
     await cluster.advance(5_000);
-    expect([started.sort(), await queue.stats()]).toMatchObject([upTo(8), { ready: 0, active: 0, delayed: 0 }]);
+    expect([started.sort((a, b) => a - b), await queue.stats()]).toMatchObject([
+      upTo(8),
+      { ready: 0, active: 0, delayed: 0 },
+    ]);
   });
 });
 

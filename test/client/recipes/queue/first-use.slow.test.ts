@@ -4,7 +4,7 @@ import { startCluster } from '../../fixture.js';
 
 it('a consumer with globalConcurrency waits for a member that is down, and then runs the jobs', async () => {
   const cluster = await startCluster({ members: 3 });
-  const [member = expect.unreachable()] = cluster.members;
+  const [member] = cluster.members;
   await member.crash();
   await cluster.advance(5_000);
   const queue = (await cluster.connect('a')).queue<string>('mail');

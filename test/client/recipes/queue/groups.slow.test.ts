@@ -26,7 +26,7 @@ async function start(options: TestClusterOptions = {}) {
     startedOf: (group: string) => started.filter((value) => value.startsWith(group)),
     add: (...values: readonly string[]) =>
       cluster.advanceUntil(Promise.all(values.map((id) => queue.add(id, { id, group: id.charAt(0) })))),
-    consume(run: (job: Job<string>) => unknown = () => undefined, settings: ProcessOptions = {}, owner = client) {
+    consume: (run: (job: Job<string>) => unknown = () => undefined, settings: ProcessOptions = {}, owner = client) => {
       const record = (job: Job<string>): unknown => {
         started.push(job.value);
         return run(job);
@@ -35,7 +35,7 @@ async function start(options: TestClusterOptions = {}) {
     },
     connect: (name: string) => cluster.connect(name, { namespace: 'app/' }),
     /** Returns the keys of the queue, apart from those of its consumers. */
-    async storedKeys() {
+    storedKeys: async () => {
       const { entries } = await other.kv.list({ prefix: PREFIX });
       return entries.map(({ key }) => key.slice(PREFIX.length)).filter((key) => !/^(?:consumers|idle)\//.test(key));
     },

@@ -31,7 +31,7 @@ describe('concurrent calls of add', () => {
     const onStart = (): void => void traced.push(context.getStore() ?? 0);
     const starts = channel('tracing:quorate:request:start');
     starts.subscribe(onStart);
-    onTestFinished(() => void starts.unsubscribe(onStart));
+    onTestFinished(() => starts.unsubscribe(onStart));
     await Promise.all([1, 2, 3].map((caller) => context.run(caller, () => queue.add(caller))));
     expect(traced.filter((caller) => caller > 0)).toEqual([1, 2, 3]);
   });

@@ -10,12 +10,15 @@ interface Payload {
 
 interface GraphileWorker {
   Logger: new (factory: () => (level: string, message: string) => void) => object;
-  makeWorkerUtils(options: object): Promise<{
+  makeWorkerUtils(
+    this: void,
+    options: object,
+  ): Promise<{
     migrate(): Promise<void>;
     addJob(task: string, payload: Payload, options: object): Promise<unknown>;
     addJobs(jobs: readonly object[]): Promise<unknown>;
   }>;
-  runTaskList(options: object, tasks: object, pool: Pg.Pool): { gracefulShutdown(): Promise<void> };
+  runTaskList(this: void, options: object, tasks: object, pool: Pg.Pool): { gracefulShutdown(): Promise<void> };
 }
 
 interface PgBoss {
