@@ -166,6 +166,9 @@ const expected: Record<string, () => number[]> = {
   ],
   'Size of a job': () => [constant('recipes/queue', 'PAYLOAD_BYTES_MAX', 'common')],
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
+  "Name of a queue's group": () => [constant('recipes/queue-groups', 'GROUP_BYTES_MAX', 'common')],
+  'Jobs per group': () => [constant('recipes/queue/queue', 'GROUP_DEPTH_MAX', 'client')],
+  '`globalConcurrency` of a queue': () => [constant('recipes/queue-groups', 'QUEUE_LIMIT_MAX', 'common')],
   'Concurrency of a queue consumer': () => [constant('recipes/queue/queue', 'CONCURRENCY_MAX', 'client')],
   'Lost consumers per job': () => [
     constant('recipes/queue/queue-upkeep', 'LOSSES_MAX', 'client'),

@@ -40,6 +40,7 @@ export const workerRows = {
       'queue.add': (client) => (options) => queue(client).add(1, options),
       'queue.release': (client) => (options) => queue(client).release('a', options),
       'queue.cancel': (client) => (options) => queue(client).cancel('a', options),
+      'queue.cancelGroup': (client) => (options) => queue(client).cancelGroup('a', options),
       'queue.stats': (client) => (options) => queue(client).stats(options),
       'queue.deadLetters': (client) => (options) => queue(client).deadLetters(options).next(),
       'queue.retryDeadLetter': (client) => (options) => queue(client).retryDeadLetter('a', options),
