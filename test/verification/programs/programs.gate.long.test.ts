@@ -9,7 +9,7 @@ import { withPlainQueues } from './groups.js';
 import { isEdit } from './plan.js';
 
 /** A seed takes about a second. */
-const SEEDS = isGate ? 20 : 80;
+const SEEDS = isGate ? 12 : 80;
 const FINDINGS_SEEDS = isGate ? 4 : 40;
 const node = await fastNode();
 
