@@ -342,7 +342,9 @@ export class ConnectionPolicy {
       );
     // The clients of a failed member must not all choose the same successor.
     const shuffled = this.#jitter < 0.5 ? addresses : addresses.toReversed();
-    return shuffled.toSorted((a, b) => kindOf(a) - kindOf(b) || triedAt(a) - triedAt(b) || 0);
+    // If every address has links, a search that starts again and again must still reach each of them.
+    const byLastTry = (a: string, b: string): number => this.#stateOf(a).triedAt - this.#stateOf(b).triedAt;
+    return shuffled.toSorted((a, b) => kindOf(a) - kindOf(b) || triedAt(a) - triedAt(b) || byLastTry(a, b) || 0);
   }
 
   /** A stopping member spreads its clients' moves itself. */

@@ -185,7 +185,11 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     test: { file: BAD_MEMBER_TEST, title: 'finds the majority behind an endpoint' },
     hazard: 'A client stays with a minority after a long outage.',
     replacements: [
-      { file: POLICY, find: ' || triedAt(a) - triedAt(b) || 0', replace: ' || 0 * triedAt(a) || a.localeCompare(b)' },
+      {
+        file: POLICY,
+        find: ' || triedAt(a) - triedAt(b) || byLastTry(a, b) || 0',
+        replace: ' || 0 * triedAt(a) * byLastTry(a, b) || a.localeCompare(b)',
+      },
     ],
   },
   {

@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import { ConnectionPolicy } from '../../../client/core/connection-policy.js';
+import type { MemberRotation } from '../../../client/core/member-rotation.js';
+
+it('a search that restarts dials every address in turn, even if all of them have links', () => {
+  const configured = ['m1', 'm2', 'm3', 'm4', 'm5'];
+  const members = { configured, advertised: [], current: 'm1', memberCount: 3 } as unknown as MemberRotation;
+  const policy = new ConnectionPolicy(members, { below: () => 0 }, false);
+  // The serving members m2 and m3 carry other streams on connections that accept no new one.
+  const connections = configured.map((address) => {
+    const health = address === 'm2' || address === 'm3' ? ('unusable' as const) : ('failing' as const);
+    return { address, health, hasLinks: true, dialedAt: 0 };
+  });
+  const attempts = connections
+    .filter(({ health }) => health === 'failing')
+    .map((connection) => ({ connection, state: 'leaderless' as const }));
+  for (const address of configured) policy.dialed({ address, cost: 0, reason: 'no-connection' }, 0);
+  const dialed = [10_000, 20_000, 30_000, 40_000, 50_000].map((now) => {
+    const step = policy.next({ attempts, startedAt: now, waitingSince: now }, connections, now);
+    if (step === undefined || !('address' in step)) return undefined;
+    policy.dialed(step, now);
+    return step.address;
+  });
+  expect(new Set(dialed)).toEqual(new Set(configured));
+});
