@@ -26,7 +26,7 @@ interface Started<Value> {
   readonly ended: Promise<unknown>;
 }
 
-/** What a consumer passes from one lease to the next. */
+/** The state that a consumer passes from one lease to the next. */
 export interface ConsumerStart {
   /** The consumer's previous lease, if an outage has ended it. */
   readonly lostInOutage: string | undefined;

@@ -93,7 +93,7 @@ export class QueueWriter {
     const key = writer.live(head)?.value ?? '';
     const isKept = key !== '' && key.length <= WRITE_BYTES_MAX && writer.live(this.#prefix + key) !== undefined;
     if (isKept) writer.set(this.#asideKey(group, key), '', 0n);
-    // The mark is written anew, so that a client that has compared its revision advances the group only once.
+    // The mark is written again, so that a client that has compared its revision advances the group only once.
     writer.delete(head);
     const next = this.takeNext(group);
     if (next !== undefined) this.#store(READY, next, group);
