@@ -81,7 +81,7 @@ it('a simulated queue keeps the order of its groups and its limit under faults',
 });
 
 it('simulated SDK recipes resume without an operator after their data fills the storage quota and the heap', async () => {
-  const results = await passedRuns([106, 165, 170, 181, 188].map((offset) => FULL_STORE_SEEDS.from + offset));
+  const results = await passedRuns([102, 106, 165, 170, 181, 188].map((offset) => FULL_STORE_SEEDS.from + offset));
   const sumOf = (name: string): number => results.reduce((sum, { counts }) => sum + (counts[name] ?? 0), 0);
   const below = Object.entries(FULL_STORE_FLOORS).filter(([name, floor]) => sumOf(name) < floor);
   expect(below.map(([name, floor]) => `${name}: ${sumOf(name)} of ${floor}`)).toEqual([]);
