@@ -130,6 +130,7 @@ describe.skipIf(tools === undefined)('a chart value that differs from its defaul
     ['tls.clientSecret=a,tls.peerSecret=b', 'tls.certManager.enabled=true'],
     ['tls.clientSecret=a,tls.certManager.enabled=true', 'tls.certManager.extraDnsNames=["a"]'],
     ['backup.claimName=a', 'backup.alertAfterHours=1'],
+    ['restore.allowMinority=true', 'restore.waitForMajority=true'],
     ['networkPolicy.enabled=false', 'networkPolicy.clients=[{}]'],
     ['prometheusRule.backupOnly=true', 'prometheusRule.enabled=true'],
   ])('is refused if %s cancels %s', async (values, change) => {

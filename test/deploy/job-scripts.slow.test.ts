@@ -45,6 +45,13 @@ describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
     });
   });
 
+  it('a quoratectl that cannot refuse a stale backup fails the job, and saves no file', () => {
+    expect(runJob('backup.sh', 'case "$*" in *--allow-stale*) exit 2;; esac; touch "$3"')).toMatchObject({
+      status: 2,
+      files: [...backups, 'quorate-manual.db'],
+    });
+  });
+
   it('a backup without a reachable member fails, and reports no saved file', () => {
     expect(runJob('backup.sh', 'echo unreachable; exit 4')).toEqual({
       status: 4,

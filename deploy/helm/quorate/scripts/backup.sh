@@ -16,7 +16,8 @@ run_save() {
 }
 save() {
   is_stale=false
-  run_save "$file"
+  # An image whose quoratectl would accept a stale backup rejects this option.
+  run_save "$file" --allow-stale=false
   if [ "$status" = "$unavailable" ]; then
     is_stale=true
     run_save --allow-stale "$stale_file"

@@ -33,6 +33,8 @@ meets it, and the defaults of the values that depend on it. Templates cannot rea
     (dict "backup.schedule" "0 3 * * *" "backup.keep" 7 "backup.timeoutMinutes" 60))
   (list (and $hasBackups $alerts.enabled) "backup.claimName and prometheusRule.enabled"
     (dict "backup.alertAfterHours" 26))
+  (list (not (.Values.restore).allowMinority) "restore.allowMinority=false"
+    (dict "restore.waitForMajority" false))
   (list .Values.networkPolicy.enabled "networkPolicy.enabled"
     (dict "networkPolicy.clients" list))
   (list (.Values.serviceMonitor).enabled "serviceMonitor.enabled"
