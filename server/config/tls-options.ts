@@ -69,11 +69,7 @@ export function tlsProblems(values: OptionValues): Problem[] {
   const problems: Problem[] = [];
   if (versions[values['tls-min-version']] > versions[values['tls-max-version']])
     problems.push(['tls-max-version', 'is older than tls-min-version']);
-  const clientUrls = [
-    ...values['listen-client-urls'],
-    ...values['listen-client-http-urls'],
-    ...values['listen-metrics-urls'],
-  ];
+  const clientUrls = [...values['listen-client-urls'], ...values['listen-client-http-urls']];
   const ofPeers = portProblems(values, peerTlsOptions, values['listen-peer-urls']);
   return [
     ...problems,
@@ -105,7 +101,8 @@ function portProblems(values: OptionValues, options: PortOptions, urls: readonly
   if (settings.isSelfSigned) {
     return values['data-dir'] === ':memory:' ? [[isSelfSigned, 'needs a data directory on a disk']] : [];
   }
-  const secure = urls.find(isSecure);
+  // The metrics port has the TLS settings of the client port.
+  const secure = [...urls, ...(options === clientTlsOptions ? values['listen-metrics-urls'] : [])].find(isSecure);
   if (secure !== undefined && settings.certFile === '')
     return [[certFile, `is missing: ${secure.url} needs a certificate, or ${isSelfSigned}`]];
   // The peer certificate files are also used for outgoing connections, even if this member listens without TLS.

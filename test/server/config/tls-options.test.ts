@@ -102,6 +102,7 @@ describe.each<[client: string, peer: string, value: () => string]>([
 it('--trusted-ca-file needs one TLS URL, which may be beside an http URL as in the migration to TLS', () => {
   const files = flags({ 'cert-file': one.certFile, 'key-file': one.keyFile, 'trusted-ca-file': authority.certFile });
   expect(problemsOf(...files)).toEqual([expect.stringContaining('--trusted-ca-file: has no effect')]);
+  expect(problemsOf(...files, '--listen-metrics-urls=https://127.0.0.1:1')).toEqual(problemsOf(...files));
   expect(problemsOf(...files, '--listen-client-urls=http://127.0.0.1:1,https://127.0.0.1:2')).toEqual([]);
 });
 

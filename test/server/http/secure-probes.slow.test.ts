@@ -24,6 +24,7 @@ afterEach(async () => {
 
 async function open(options: object): Promise<string> {
   const { clientTls: settings } = createConfig({
+    'listen-client-urls': 'https://127.0.0.1:0',
     'listen-metrics-urls': 'https://127.0.0.1:0',
     'cert-file': own.certFile,
     'key-file': own.keyFile,
