@@ -86,10 +86,12 @@ async function send(deps: TxnDeps, txn: SentTxn, options: CallOptions, encode: E
     // The leader refuses an operation until it can raise the feature level to that of the operation.
     // A member of 0.10.0 reports an operation that it does not know with etcd's code for a missing key.
     const isUnknown = extension === GROUPS && isQuorateError(error, 'KEY_NOT_FOUND') && !ops.some(needsKey);
-    if (extension === undefined || !(isUnknown || isQuorateError(error, 'UNIMPLEMENTED'))) throw error;
+    // The session does not retry this refusal, because all later writes would wait for the member that is down.
+    const retryable = isQuorateError(error, 'NOT_ENOUGH_STARTED');
+    if (extension === undefined || !(isUnknown || retryable || isQuorateError(error, 'UNIMPLEMENTED'))) throw error;
     const { outcome, attempts, member, detail: reason } = error as QuorateError;
     const detail = `the cluster does not support ${extension} yet: ${isUnknown ? 'a member runs an older release' : reason}`;
-    throw new QuorateError('UNSUPPORTED', { detail, outcome, attempts, member, cause: error });
+    throw new QuorateError('UNSUPPORTED', { detail, outcome, retryable, attempts, member, cause: error });
   }
 }
 

@@ -6,8 +6,14 @@ export const QUEUE_LIMIT_MAX = 1_000;
 /** The record of a consumer that supports groups and limits starts with this text. */
 export const GROUP_CONSUMER_START = '{"groups":true,';
 
+const COUNT = /^\d{1,15}$/;
 const GROUP_ID = /^[\w%.!~*'()-]{1,768}$/;
 const GROUP_FIELD = /^\{"group":"([\w%.!~*'()-]{1,768})",/;
+
+/** Returns the number in the key `depth` or `limit`, or undefined if the key is missing or has none. */
+export function parseCount(text: string | undefined): number | undefined {
+  return text !== undefined && COUNT.test(text) ? Number(text) : undefined;
+}
 
 export function isGroup(group: unknown): group is string {
   return typeof group === 'string' && /^\P{Surrogate}+$/u.test(group) && Buffer.byteLength(group) <= GROUP_BYTES_MAX;

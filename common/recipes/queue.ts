@@ -77,6 +77,11 @@ export function slotOf(key: string): number {
   return Number(key.slice(-SLOT_DIGITS));
 }
 
+/** Returns the group with which a key under the prefix `ready` ends. */
+export function groupIdOfReady(key: string, ready: string): string | undefined {
+  return key.slice(ready.length).split('/')[1];
+}
+
 /** Puts `id` at the end of a job's list of consumers. A full list loses its oldest entry. */
 export function withConsumer(ids: readonly string[] | undefined, id: string): readonly string[] {
   return [...(ids ?? []).filter((other) => other !== id), id].slice(-REMEMBERED_CONSUMERS_MAX);

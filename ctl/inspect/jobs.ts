@@ -1,11 +1,12 @@
 /** Reads the jobs of a work queue: what runs, what waits and why, and the errors of its dead letters. */
 import type { Queue, StandardSchema } from '@quorate/client';
 import { isName } from '#common/recipes/fields.js';
-import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup } from '#common/recipes/queue-groups.js';
+import { GROUP_BYTES_MAX, groupIdOf, groupOfId, isGroup, parseCount } from '#common/recipes/queue-groups.js';
 import {
   decodeConsumer,
   ERROR_LENGTH_MAX,
   FIRST_AHEAD_SLOT,
+  groupIdOfReady,
   type JobState,
   queueKeys,
   slotOf,
@@ -93,7 +94,6 @@ const GROUPED: Budget = { keys: 1_000, bytes: 4 * MIB };
 const RERUNS: Budget = { keys: 1_000, bytes: MIB };
 /** The limits of a search, for each of the states active, delayed, waiting and ready. */
 const SEARCHED: Budget = { keys: 20_000, bytes: 8 * MIB };
-const LIMIT = /^\d{1,15}$/;
 const ANY_JOB: StandardSchema = { '~standard': { version: 1, vendor: 'quoratectl', validate: (value) => ({ value }) } };
 
 export async function queueOf(scope: Scope, name: string): Promise<Queue<unknown>> {
@@ -122,8 +122,7 @@ export async function readJobSource(scope: Scope, name: string): Promise<JobSour
     countUnder(scope, keys.active),
     countUnder(scope, keys.heads),
   ]);
-  const limitText = storedLimit?.value.toString() ?? '';
-  const limit = LIMIT.test(limitText) ? Number(limitText) : undefined;
+  const limit = parseCount(storedLimit?.value.toString());
   const consumers = entries.flatMap(({ value, lease }) => {
     const record = decodeConsumer(value.toString());
     if (lease === undefined || record === undefined) return [];
@@ -233,9 +232,7 @@ export async function findHead(source: JobSource, groupId: string): Promise<JobI
   // The key of a ready job ends with its group, so the search reads no other ready job.
   const options = { namespace: scope.namespace, keysOnly: true, limit: SEARCHED.keys };
   const { entries } = await readRange(scope.admin, prefixRange(Buffer.from(ready)), options);
-  const readyKey = entries
-    .map(({ key }) => key.toString())
-    .find((key) => key.slice(ready.length).split('/')[1] === groupId);
+  const readyKey = entries.map(({ key }) => key.toString()).find((key) => groupIdOfReady(key, ready) === groupId);
   const entry = readyKey === undefined ? undefined : await readKey(scope, readyKey);
   if (entry !== undefined) return (await describeJobs(source, 'ready', '', [entry]))[0];
   const found: Entry[] = [];

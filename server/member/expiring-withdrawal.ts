@@ -28,7 +28,7 @@ export function reachWithdrawalLevel(
   if (level >= WITHDRAWAL_LEVEL || isRenewed) return Promise.resolve();
   return new Promise((resolve, reject) => {
     const failed = (error: QuorateError): void => {
-      if (error.code === 'UNIMPLEMENTED') resolve();
+      if (error.code === 'UNIMPLEMENTED' || error.code === 'NOT_ENOUGH_STARTED') resolve();
       // The withdrawal itself has not been proposed, so its outcome is known.
       else if (error.code === 'OUTCOME_UNKNOWN')
         reject(new QuorateError('DEADLINE_EXCEEDED', 'the feature level was not raised in time'));

@@ -5,6 +5,8 @@
 
 /** How long a claimed job may wait for its start before the consumer hands it back. */
 export const WAIT_MS_MAX = 50;
+/** How much longer it may wait while a busy event loop delays the timer of that wait. */
+export const TIMER_DELAY_MS_MAX = 40;
 /** How long the additional slots stay open after the backlog has ended. */
 export const BACKLOG_GAP_MS_MAX = 1_000;
 /** The most slots of a consumer that claims ahead: four full transactions of acknowledgements. */

@@ -3,6 +3,7 @@
  * queue's oldest consumer reads the groups regularly, but only while the queue has any.
  */
 import { isGroupId } from '#common/recipes/queue-groups.js';
+import { groupIdOfReady } from '#common/recipes/queue.js';
 import { cmp, del } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { pause } from '../../calls/waiting.js';
@@ -65,7 +66,7 @@ async function inspectAt(
     deps.kv.scan({ prefix: directory }, { ...options, keysOnly: true });
   const runnable = new Set<string | undefined>();
   for await (const kv of deps.kv.scan({ prefix: keys.active }, options)) runnable.add(groupIdIn(kv));
-  for await (const { key } of keysUnder(keys.ready)) runnable.add(key.slice(keys.ready.length).split('/')[1]);
+  for await (const { key } of keysUnder(keys.ready)) runnable.add(groupIdOfReady(key, keys.ready));
   const resting = new Set<string>();
   for (const directory of [keys.delayed, keys.dead])
     for await (const { key } of keysUnder(directory)) resting.add(key.slice(prefix.length));

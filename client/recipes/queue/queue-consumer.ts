@@ -2,7 +2,7 @@
  * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time, and further slots while it
  * claims ahead. It starts the jobs in the order of their arrival, whichever slot they are in.
  */
-import { ABSENT_MEMBER } from '#common/absent-member.js';
+import { parseCount } from '#common/recipes/queue-groups.js';
 import { encodeConsumer, FIRST_AHEAD_SLOT, type StoredJob } from '#common/recipes/queue.js';
 import { get, put } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -11,13 +11,14 @@ import { backoffDelayMs } from '../../core/backoff.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import type { Worker } from '../workers/worker.js';
-import { BACKLOG_GAP_MS_MAX, ClaimAhead, WAIT_MS_MAX } from './claim-ahead.js';
+import { BACKLOG_GAP_MS_MAX, ClaimAhead, TIMER_DELAY_MS_MAX, WAIT_MS_MAX } from './claim-ahead.js';
 import { QueueAcks } from './queue-acks.js';
 import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
 import { QueueRotation } from './queue-rotation.js';
 import { type Arrival, QueueSlots } from './queue-slots.js';
 import { frontPlace, type QueueStore } from './queue-store.js';
 import { QueueUpkeep } from './queue-upkeep.js';
+import { DRAIN_MS_MAX, isSuspect, SEPARATION_MS_PER_LOSS, worstSuspects } from './suspects.js';
 
 /** An attempt that has started, and whose end is not stored yet. */
 interface Started<Value> {
@@ -34,16 +35,8 @@ export interface ConsumerStart {
   readonly onLimitStored: (() => void) | undefined;
 }
 
-/** Each lost consumer after the first divides the number of jobs that run together with a job by this factor. */
-const SUSPECTS_DIVISOR = 4;
-/** How long separated suspects wait for the consumer's running jobs, which may never end. */
-const DRAIN_MS_MAX = 30_000;
-/** Bounds how long suspects have the consumer to themselves, because a hung job also loses a consumer with every deploy. */
-const SEPARATION_MS_PER_LOSS = 30_000;
 /** How long a slot stays closed after it has deferred a job. */
 const SLOT_PAUSE = { baseMs: 2, maxMs: 1_000 } as const;
-/** The pause between attempts to store the cluster's first limit while a member is down. */
-const ABSENT_MEMBER_PAUSE = { baseMs: 500, maxMs: 10_000 } as const;
 
 export class QueueConsumer<Value> {
   readonly #worker: Worker;
@@ -84,14 +77,15 @@ export class QueueConsumer<Value> {
 
   async run({ lostInOutage, onLimitStored }: ConsumerStart): Promise<void> {
     const worker = this.#worker;
-    const { globalConcurrency = 0 } = this.#settings;
+    const { globalConcurrency } = this.#settings;
     const storedLimit = await this.#announce(false, worker.signal);
     const consumers = worker.follow({ prefix: this.#store.keys.consumers });
     void worker.spawn(
       new QueueUpkeep(worker, this.#store, this.#settings.skipDeadLetters, consumers, lostInOutage).run(),
     );
     // The other consumers may rely on the upkeep of this one while it waits here.
-    if (onLimitStored !== undefined && storedLimit !== globalConcurrency) await this.#storeLimit(globalConcurrency);
+    if (onLimitStored !== undefined && storedLimit !== globalConcurrency)
+      await this.#store.fillSlots(worker, globalConcurrency ?? 0);
     onLimitStored?.();
     void worker.spawn(this.#rotation.run(consumers));
     void worker.spawn(this.#slots.watch(() => this.#onSlotsChanged()));
@@ -111,8 +105,8 @@ export class QueueConsumer<Value> {
     );
   }
 
-  /** Stores the consumer's record. Returns the limit of the queue, or 0 if it has none. */
-  async #announce(stopping: boolean, signal: AbortSignal): Promise<number> {
+  /** Stores the consumer's record. Returns the limit of the queue, if it has one. */
+  async #announce(stopping: boolean, signal: AbortSignal): Promise<number | undefined> {
     const { lease, deps } = this.#worker;
     const { consumers, limit } = this.#store.keys;
     const { id, concurrency } = this.#settings;
@@ -125,21 +119,7 @@ export class QueueConsumer<Value> {
           .commit(options),
       signal,
     );
-    return Number(results[1]?.text() ?? 0);
-  }
-
-  /** The first limit of a cluster raises its feature level, so it waits for members that are down. */
-  async #storeLimit(limit: number): Promise<void> {
-    const worker = this.#worker;
-    for (let failures = 1; ; failures += 1) {
-      try {
-        return await this.#store.fillSlots(worker, limit);
-      } catch (error) {
-        if (!isQuorateError(error, 'UNSUPPORTED') || !error.message.includes(ABSENT_MEMBER)) throw error;
-        if (failures === 1) worker.warn(`waits to store its globalConcurrency: ${error.message}`);
-      }
-      await pause(worker.deps.clock, backoffDelayMs(ABSENT_MEMBER_PAUSE, failures), worker.signal);
-    }
+    return parseCount(results[1]?.text());
   }
 
   #onSlotsChanged(): void {
@@ -155,8 +135,11 @@ export class QueueConsumer<Value> {
       const { slot, job } = arrival;
       if (job.losses === 0) continue;
       if (this.#ahead.slots > 0 || !this.#uses(slot)) return this.#pauseFor(() => this.#handBackAll());
-      if (this.#isSuspect(arrival) && !this.#running.has(slot)) return this.#pauseFor(() => this.#separate());
+      if (this.#mustSeparate(arrival)) return this.#pauseFor(() => this.#separate());
     }
+    // Functions that block the event loop would run one after the other, and the timer would never fire between them.
+    if (this.#ahead.slots > 0 && this.#worker.deps.clock.now() > this.#handBackAt() + TIMER_DELAY_MS_MAX)
+      return this.#pauseFor(() => this.#handBackAll());
     for (const arrival of arrivals.values()) {
       if (this.#running.size >= this.#settings.concurrency) break;
       if (!this.#running.has(arrival.slot)) void this.#start(arrival);
@@ -175,7 +158,7 @@ export class QueueConsumer<Value> {
     return aheadEndsAt;
   }
 
-  /** Only this timer ends a wait. After a pause of the process, short jobs therefore run instead of being handed back. */
+  /** A timer ends the wait. After a short pause of the process, short jobs therefore run instead of being handed back. */
   #startWaitTimer(): void {
     const { clock } = this.#worker.deps;
     const waitMs = this.#handBackAt() - clock.now();
@@ -286,24 +269,18 @@ export class QueueConsumer<Value> {
     return kept;
   }
 
-  /** Returns how many jobs may run together if `job` is among them. */
-  #suspectsMax({ losses }: StoredJob): number {
-    return Math.max(1, Math.floor(this.#settings.concurrency / SUSPECTS_DIVISOR ** Math.max(0, losses - 1)));
-  }
-
-  /** Whether the job has lost enough consumers to be suspected of crashing them. */
-  #isSuspect({ slot, job }: Arrival): boolean {
-    return this.#suspectsMax(job) < this.#settings.concurrency && this.#uses(slot);
+  #mustSeparate({ slot, job }: Arrival): boolean {
+    return isSuspect(job, this.#settings.concurrency) && this.#uses(slot) && !this.#running.has(slot);
   }
 
   /** Runs a few suspects with all other slots closed, so that a crash counts only against them. */
   async #separate(): Promise<void> {
     const { deps, signal } = this.#worker;
-    const keepSuspects = (arrivals: readonly Arrival[]): readonly Arrival[] => {
-      const suspects = arrivals.filter((arrival) => this.#isSuspect(arrival) && !this.#running.has(arrival.slot));
-      suspects.sort((a, b) => b.job.losses - a.job.losses);
-      return suspects.slice(0, suspects[0] && this.#suspectsMax(suspects[0].job));
-    };
+    const keepSuspects = (arrivals: readonly Arrival[]): readonly Arrival[] =>
+      worstSuspects(
+        arrivals.filter((arrival) => this.#mustSeparate(arrival)),
+        this.#settings.concurrency,
+      );
     await this.#handBackAll(undefined, keepSuspects);
     await waitAtMost(deps.clock, DRAIN_MS_MAX, Promise.all(Array.from(this.#started, ({ ended }) => ended)), signal);
     // Acknowledgements that were in flight may have taken more jobs.

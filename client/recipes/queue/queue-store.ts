@@ -18,7 +18,7 @@ interface Claim {
 }
 
 /** How a new job is checked against the jobs that the queue has. */
-interface Admission {
+interface AddRules {
   /** Whether the job's ID must be unique. */
   readonly isUnique: boolean;
   readonly rerun: boolean;
@@ -90,14 +90,9 @@ export class QueueStore {
   }
 
   /** Returns the operation that adds a new job. */
-  add(job: StoredJob, place: string, { isUnique, rerun, maxDepth, maxGroupDepth }: Admission): Op<AddResult> {
+  add(job: StoredJob, place: string, { isUnique, rerun, maxDepth, maxGroupDepth }: AddRules): Op<AddResult> {
     const key = this.prefix;
-    const fields = {
-      value: encodeJob(job),
-      place: place,
-      id: isUnique ? job.id : '',
-      maxDepth,
-    };
+    const fields = { value: encodeJob(job), place, id: isUnique ? job.id : '', maxDepth };
     const wire: TxnOp =
       job.groupId === undefined
         ? { kind: rerun ? 'rerun' : 'enqueue', key, fields }

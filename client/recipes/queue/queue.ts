@@ -327,8 +327,8 @@ export class Queue<Input, Output = Input> {
     if (delay > 0 && !store.hasFreshTime)
       await withRetries(store.deps, { ...reading, timeout: reading.timeout ?? store.deps.timeoutMs }, store.fetchTime);
     const stored = { id, groupId, failures: 0, losses: 0, payload };
-    const admission = { ...this.#limits, isUnique: options.id !== undefined, rerun };
-    return { id, bytes, op: store.add(stored, store.placeAfter(delay), admission) };
+    const rules = { ...this.#limits, isUnique: options.id !== undefined, rerun };
+    return { id, bytes, op: store.add(stored, store.placeAfter(delay), rules) };
   }
 }
 

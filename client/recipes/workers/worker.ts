@@ -300,7 +300,13 @@ function sendUntilDone<Result>(
   signal: AbortSignal,
   request: (options: CallOptions) => Promise<Result>,
 ): Promise<Result> {
-  return outlastAlarms(deps, name, signal, () => withRetries(deps, { signal, retryIf: isTransient }, request));
+  const retryIf = (error: QuorateError): boolean => isTransient(error) && !needsAbsentMember(error);
+  return outlastAlarms(deps, name, signal, () => withRetries(deps, { signal, retryIf }, request));
+}
+
+/** The first use of a feature level needs every member. Like an alarm, the wait for one may need an operator. */
+function needsAbsentMember(error: QuorateError): boolean {
+  return error.code === 'UNSUPPORTED' && error.retryable;
 }
 
 /** Whether the cluster has refused a write because of an alarm or a full heap. */
@@ -314,9 +320,9 @@ async function outlastAlarms<Result>(
   signal: AbortSignal,
   attempt: () => Promise<Result>,
 ): Promise<Result> {
-  const retryIf = (error: QuorateError): boolean => !signal.aborted && isAlarm(error);
-  const onRetry = ({ message }: QuorateError): number => {
-    deps.logger.warn(`${name} waits for an alarm to be cleared: ${message}`);
+  const retryIf = (error: QuorateError): boolean => !signal.aborted && (isAlarm(error) || needsAbsentMember(error));
+  const onRetry = (error: QuorateError): number => {
+    deps.logger.warn(`${name} waits for ${isAlarm(error) ? 'an alarm to be cleared' : 'a member'}: ${error.message}`);
     return ALARM_PAUSE_MS;
   };
   try {

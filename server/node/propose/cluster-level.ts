@@ -3,16 +3,16 @@
  * rises when a command first needs it, so members can be downgraded until a new feature is used. The leader appends the
  * new level before the command, so every member applies the level first.
  */
-import { ABSENT_MEMBER } from '#common/absent-member.js';
 import { FLOOR_LEVEL } from '../../lib/feature-level.js';
 import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
 import type { Raft } from '../../raft/raft.js';
-import type { EntryId, Term } from '../../raft/types.js';
+import type { EntryId, NodeId, Term } from '../../raft/types.js';
 import type { Command } from '../../state/model/command.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { Features } from '../options.js';
 import type { PeerTransport } from '../ports.js';
+import type { Refusal } from './conf-changes.js';
 
 export interface ClusterLevelDeps {
   readonly raft: Pick<Raft, 'id' | 'term' | 'conf' | 'proposeOwn'>;
@@ -30,7 +30,7 @@ export const LEVEL_RAISED = 'feature level raised: older releases cannot join th
  * Result of raising the feature level for a command that needs it. `reached`: the leader may append that command.
  * `later`: try again later. `refusal`: why the level cannot be raised.
  */
-export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
+export type LevelResult = 'reached' | 'later' | { readonly refusal: Refusal };
 
 export class ClusterLevel {
   readonly #deps: ClusterLevelDeps;
@@ -69,13 +69,17 @@ export class ClusterLevel {
   }
 
   /** Returns why not all members, learners included, are known to support `level`, or undefined if all do. */
-  #whyNot(level: number): string | undefined {
+  #whyNot(level: number): Refusal | undefined {
     const { raft, transport, features } = this.#deps;
+    const detail = (id: NodeId, problem: string): string =>
+      `every member must support this request, but ${memberName(id)} ${problem}`;
+    let absent: NodeId | undefined;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       const supported = id === raft.id ? features.known : transport.levelOf(id);
-      if (supported === undefined) return `${memberName(id)} ${ABSENT_MEMBER}`;
-      if (supported < level) return `${memberName(id)} runs an older release`;
+      if (supported === undefined) absent ??= id;
+      else if (supported < level) return { code: 'UNIMPLEMENTED', detail: detail(id, 'runs an older release') };
     }
-    return undefined;
+    if (absent === undefined) return undefined;
+    return { code: 'NOT_ENOUGH_STARTED', detail: detail(absent, 'is not connected: start or remove that member') };
   }
 }

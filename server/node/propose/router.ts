@@ -68,7 +68,7 @@ export class ProposalRouter {
     const { raft, proposals, transport } = this.#deps;
     const known = transport.levelOf(raft.leader);
     if (known === undefined) proposals.putBack(proposal);
-    else if (known < proposal.level) proposals.fail(proposal, oldMembers('the leader runs an older release'));
+    else if (known < proposal.level) proposals.fail(proposal, oldLeader());
     return known !== undefined && known >= proposal.level;
   }
 
@@ -103,7 +103,7 @@ export class ProposalRouter {
       const levelResult = forward.level === 0 ? 'reached' : level.reach(forward.level);
       if (levelResult !== 'reached') {
         if (levelResult === 'later') refused.push({ attempt, reason: 'retry' });
-        else refused.push({ attempt, reason: 'refused', refusal: unsupported(levelResult.refusal) });
+        else refused.push({ attempt, reason: 'refused', refusal: levelResult.refusal });
         continue;
       }
       const result = this.#append(data, forward.level);
@@ -139,7 +139,7 @@ export class ProposalRouter {
     if (result !== 'reached') {
       for (const proposal of together) {
         if (result === 'later') proposals.putBack(proposal);
-        else proposals.fail(proposal, oldMembers(result.refusal));
+        else proposals.fail(proposal, refusalToError(result.refusal));
       }
       return;
     }
@@ -194,12 +194,11 @@ function refusalToError({ code, detail }: Refusal): QuorateError {
   return new QuorateError(code, detail);
 }
 
-function oldMembers(why: string): QuorateError {
-  return refusalToError(unsupported(why));
-}
-
-function unsupported(why: string): Refusal {
-  return { code: 'UNIMPLEMENTED', detail: `every member must support this request, but ${why}` };
+function oldLeader(): QuorateError {
+  return new QuorateError(
+    'UNIMPLEMENTED',
+    'every member must support this request, but the leader runs an older release',
+  );
 }
 
 function tooManyUncommitted(): QuorateError {

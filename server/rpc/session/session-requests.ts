@@ -58,10 +58,11 @@ const NO_RELEASE = { kind: 'grantRelease', attempt: '', to: '' } as const;
 const VOID = { kind: 'void' } as const;
 /**
  * The errors that can reject a write before it reaches the Raft log, leaving its session sequence number unused: a
- * member's release does not support the command, permission is denied, an alarm is raised, or a limit is reached.
+ * member is not known to support the command, permission is denied, an alarm is raised, or a limit is reached.
  */
 const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set([
   'UNIMPLEMENTED',
+  'NOT_ENOUGH_STARTED',
   'PERMISSION_DENIED',
   'NO_SPACE',
   'CORRUPT',

@@ -14,7 +14,7 @@
  *
  * Clients can write any of these keys, so every method must accept every state.
  */
-import { GROUP_CONSUMER_START, storedGroupId } from '#common/recipes/queue-groups.js';
+import { GROUP_CONSUMER_START, parseCount, storedGroupId } from '#common/recipes/queue-groups.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { prefixKeyRange } from '../model/key-range.js';
 import type { KeyValue } from '../model/result.js';
@@ -33,18 +33,11 @@ export const WRITE_BYTES_MAX = 2 * NAME_BYTES_MAX;
 export const READY = 'ready/';
 /** The most keys that an operation inspects to find a job or a free slot. */
 const INSPECTED_KEYS_MAX = 64;
-const COUNT = /^\d{1,15}$/;
 
 export type QueueView = Pick<RevisionWriter, 'live' | 'level'>;
 
 export function groupOf({ level }: Pick<QueueView, 'level'>, job: ByteString): ByteString | undefined {
   return level < GROUP_LEVEL ? undefined : storedGroupId(job);
-}
-
-/** Returns the number in a key, or undefined if the key has none. */
-export function countIn(keys: Pick<QueueView, 'live'>, key: ByteString): number | undefined {
-  const text = keys.live(key)?.value;
-  return text !== undefined && COUNT.test(text) ? Number(text) : undefined;
 }
 
 export class QueueWriter {
@@ -55,7 +48,7 @@ export class QueueWriter {
   constructor(writer: RevisionWriter, prefix: ByteString) {
     this.#writer = writer;
     this.#prefix = prefix;
-    this.#limit = writer.level < GROUP_LEVEL ? undefined : countIn(writer, `${prefix}limit`);
+    this.#limit = writer.level < GROUP_LEVEL ? undefined : parseCount(writer.live(`${prefix}limit`)?.value);
   }
 
   /** Stores a job that has no place in its group. A ready job joins the end of the group. */

@@ -2,7 +2,7 @@
  * The operations of a work queue, whose keys queue-writer.ts describes. `enqueue` gives a job to a free slot, `claim`
  * gives a slot the oldest job, and `dispatch` continues after a change of the limit or the removal of a job.
  */
-import { GROUP_CONSUMER_START, groupOfId, isGroupId, withGroupId } from '#common/recipes/queue-groups.js';
+import { GROUP_CONSUMER_START, groupOfId, isGroupId, parseCount, withGroupId } from '#common/recipes/queue-groups.js';
 import { SLOT_DIGITS } from '#common/recipes/queue.js';
 import { countLeading } from '../../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
@@ -16,7 +16,6 @@ import type { WriteSize } from '../mvcc/write-size.js';
 import { checkPositionFree } from './append.js';
 import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.js';
 import {
-  countIn,
   GROUP_LEVEL,
   groupOf,
   JOB_BYTES_MAX,
@@ -296,7 +295,7 @@ function isDuplicate(keys: Keys, { key: prefix, id }: EnqueueOp): boolean {
 }
 
 function depthOf(keys: Keys, prefix: ByteString): number {
-  return countIn(keys, `${prefix}depth`) ?? 0;
+  return parseCount(keys.live(`${prefix}depth`)?.value) ?? 0;
 }
 
 function depthResult(writer: RevisionWriter, prefix: ByteString, applied: boolean): TxnOpResult {

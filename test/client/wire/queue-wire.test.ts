@@ -1,5 +1,11 @@
 /** Compares the hand-written codecs of a queue's operations with the generated code. */
-import { AddResponse, ClaimRequest, DispatchRequest, GroupEnqueueRequest } from '@quorate/proto/etcd/kv.js';
+import {
+  AddResponse,
+  ClaimRequest,
+  DispatchRequest,
+  EnqueueRequest,
+  GroupEnqueueRequest,
+} from '@quorate/proto/etcd/kv.js';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { leaseIdFrom } from '../../../client/core/ids.js';
@@ -25,6 +31,8 @@ it('encodes a new job like the generated code', () => {
     fc.property(fc.record({ value, place: text, id: text, maxDepth: count, ...extras }), (fields) => {
       const texts = { place: Buffer.from(fields.place), id: Buffer.from(fields.id) };
       expectSameBytes({ kind: 'groupEnqueue', fields }, GroupEnqueueRequest.encode({ prefix, ...fields, ...texts }));
+      for (const kind of ['enqueue', 'rerun'] as const)
+        expectSameBytes({ kind, fields }, EnqueueRequest.encode({ prefix, ...fields, ...texts }));
     }),
   );
 });

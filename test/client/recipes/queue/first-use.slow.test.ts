@@ -18,7 +18,26 @@ it('a consumer with globalConcurrency waits for a member that is down, and then 
   expect(events).toEqual(['first']);
 });
 
-it('that consumer requeues due jobs for the others while it waits', async () => {
+it('the first job with a group is refused with a retryable error until that member is back', async () => {
+  const cluster = await startCluster({ members: 3 });
+  const [member] = cluster.members;
+  await member.crash();
+  await cluster.advance(5_000);
+  const queue = (await cluster.connect('a')).queue<string>('mail');
+  await expect(queue.add('first', { group: 'acme' })).rejects.toMatchObject({
+    code: 'UNSUPPORTED',
+    retryable: true,
+    outcome: 'notApplied',
+    message: expect.stringContaining('is not connected'),
+  });
+  await queue.add('plain');
+  await member.restart();
+  await cluster.advance(5_000);
+  await queue.add('first', { group: 'acme' });
+  expect(await queue.stats()).toMatchObject({ ready: 2 });
+});
+
+it('a waiting consumer requeues due jobs for the others while it waits', async () => {
   const cluster = await startCluster({ members: 3 });
   await cluster.members[0]?.crash();
   await cluster.advance(5_000);

@@ -76,7 +76,7 @@ describe('a command that only a newer release supports', () => {
     expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 runs an older release/);
     expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*member 3 runs an older release/);
     await cluster.stop(3n);
-    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
+    expect(await use(cluster, 1n)).toMatch(/NOT_ENOUGH_STARTED.*member 3 is not connected/);
     expect(levels(cluster)).toEqual([9, 9]);
     both.releases.delete(3n);
     await cluster.start(3n);
@@ -129,7 +129,9 @@ describe('a command above the floor while a member is down', () => {
     const { cluster } = await mixed([]);
     await lead(cluster, 1n);
     cluster.crash(3n);
-    expect(await use(cluster, id)).toMatch(/UNIMPLEMENTED.*member 3 is not connected: start or remove that member$/);
+    expect(await use(cluster, id)).toMatch(
+      /NOT_ENOUGH_STARTED.*member 3 is not connected: start or remove that member$/,
+    );
     expect(levels(cluster)).toEqual([9, 9]);
     await cluster.start(3n);
     expect(await use(cluster, id)).toBe('done');

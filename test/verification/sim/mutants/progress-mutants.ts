@@ -31,7 +31,7 @@ export const PROGRESS_MUTANTS: readonly FocusedMutant[] = [
     focus: queueWith('poison job'),
     hazard: 'A poison job takes its neighbors to the dead letters.',
     replacements: [
-      { file: 'client/recipes/queue/queue-consumer.ts', find: 'SUSPECTS_DIVISOR = 4', replace: 'SUSPECTS_DIVISOR = 1' },
+      { file: 'client/recipes/queue/suspects.ts', find: 'SUSPECTS_DIVISOR = 4', replace: 'SUSPECTS_DIVISOR = 1' },
     ],
   },
   {
