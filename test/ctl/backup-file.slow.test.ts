@@ -1,6 +1,6 @@
 /** Backups through stdout, pipes and gzip, and the errors for other formats. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -43,6 +43,13 @@ it('quoratectl backup save writes to stdout, a pipe or a gzip file, and backup c
     const [checked] = await Promise.all([ctl('check', pipe), writeFile(pipe, content)]);
     expect(checked).toMatchObject({ code: 0, errors: '' });
   }
+});
+
+it('quoratectl backup save writes a file with mode 0600, also after a leftover .part', async () => {
+  const file = join(folder, 'private.db');
+  writeFileSync(`${file}.part`, 'leftover', { mode: 0o644 });
+  expect((await ctl('save', file)).code).toBe(0);
+  expect(statSync(file).mode & 0o777).toBe(0o600);
 });
 
 it('quorate restore reads gzip from a pipe', async () => {

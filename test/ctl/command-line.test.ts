@@ -53,7 +53,16 @@ it.each([
   ['del k --namespace -h', '--namespace needs a value'],
   ['del k --namespace --prefix=true', '--namespace needs a value'],
 ])('quoratectl exits with 2 for `%s`', async (line, reason) => {
-  expect(await runCtl(line.split(' '))).toMatchObject({ code: 2, errors: expect.stringContaining(reason) });
+  // If the parser wrongly accepts a line, the command must fail quickly, and must not write to the default endpoint.
+  const environment = {
+    QUORATE_ENDPOINTS: 'unix:///nonexistent/quorate.sock',
+    QUORATE_TIMEOUT: '100ms',
+    XDG_CONFIG_HOME: '/nonexistent',
+  };
+  expect(await runCtl(line.split(' '), { environment })).toMatchObject({
+    code: 2,
+    errors: expect.stringContaining(reason),
+  });
 });
 
 it.each(['put -h', '--help put', 'help put'])('quoratectl %s prints the help and exits with 0', async (line) => {

@@ -140,8 +140,8 @@ describe.each([ClassicLevelEngine, ...(needsRocksdb() ? [RocksdbEngine] : [])])(
     await write('l');
     each(folder, /\.log$/, damage);
     await engine.close();
-    expect(await keysAfterCrash()).toEqual(['k', 'l']);
     expect(repairs).toEqual([expect.stringContaining(cause)]);
+    expect(await keysAfterCrash()).toEqual(['k', 'l']);
   });
 
   it.each([100, 60_000])(

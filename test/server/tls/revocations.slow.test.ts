@@ -42,10 +42,13 @@ function dial(port: number, { cert, key }: Issued, options: ConnectionOptions = 
   return socket.on('error', () => undefined);
 }
 
-async function send(socket: TLSSocket, request: string): Promise<string> {
-  socket.write(request);
-  const [response] = await once(socket, 'data');
-  return String(response);
+/** Resolves with the start of the response, or with an empty string if the connection is closed. */
+function send(socket: TLSSocket, request: string): Promise<string> {
+  return new Promise((resolve) => {
+    if (socket.destroyed) return resolve('');
+    socket.once('data', (response) => resolve(String(response))).once('close', () => resolve(''));
+    socket.write(request);
+  });
 }
 
 /** Opens a gRPC connection, an HTTP/1.1 connection and a WebSocket, and completes a request on each. */
@@ -78,14 +81,17 @@ it('the revocation of an intermediate CA that only the client presents closes it
   const chain = { ...leaf, cert: leaf.cert + intermediate.cert };
   const port = await serve();
   const sockets = await openAll(port, chain);
+  const earlier = dial(port, chain);
+  expect(await send(earlier, VERSION)).toContain('HTTP/1.1 200');
   authority.revoke(intermediate);
+  await expect.poll(() => send(dial(port, chain), VERSION)).toContain('the client certificate was revoked');
+  expect(await send(earlier, VERSION)).toBe('');
   await expect.poll(() => sockets.map(({ destroyed }) => destroyed)).toEqual([true, true, true]);
-  expect(await send(dial(port, chain), VERSION)).toContain('the client certificate was revoked');
 });
 
 it('an HTTP/1.1 client cannot renegotiate, which could replace its checked certificate', async () => {
   const socket = dial(await serve(), member, { maxVersion: 'TLSv1.2' });
-  await send(socket, VERSION);
+  expect(await send(socket, VERSION)).toContain('HTTP/1.1 200');
   const outcome = new Promise((resolve) => {
     socket.on('close', () => resolve('closed'));
     socket.renegotiate({}, () => resolve('renegotiated'));

@@ -8,7 +8,8 @@ import { fileURLToPath } from 'node:url';
 import { applied, type Mutant, pathOf } from './mutant.js';
 
 export const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
-const COPIED = ['server', 'client', 'testing', 'test', 'package.json', 'tsconfig.json', 'tsconfig.base.json'];
+const MUTABLE = ['server', 'client', 'common', 'ctl'];
+const COPIED = [...MUTABLE, 'testing', 'test', 'package.json', 'tsconfig.json', 'tsconfig.base.json'];
 const NOT_COPIED: ReadonlySet<string> = new Set(['dist', 'node_modules']);
 
 /** The usual compiler options, except that a mutant may leave variables unused. */
@@ -23,7 +24,7 @@ const TSCONFIG = {
     noUnusedParameters: false,
     customConditions: ['quorate-source'],
   },
-  include: ['server/**/*.ts', 'client/**/*.ts'],
+  include: MUTABLE.map((folder) => `${folder}/**/*.ts`),
 };
 
 const folders = new Set<string>();

@@ -22,7 +22,7 @@ export interface CatchingTest {
 }
 
 export interface Replacement {
-  /** A path relative to server/, or a path that starts with client/. */
+  /** A path relative to server/, or a path that starts with client/, common/ or ctl/. */
   readonly file: string;
   /** The text to replace. It must occur exactly once in the file. */
   readonly find: string;
@@ -31,7 +31,7 @@ export interface Replacement {
 
 /** Returns the file's path relative to the repository root. */
 export function pathOf({ file }: Replacement): string {
-  return file.startsWith('client/') ? file : `server/${file}`;
+  return /^(client|common|ctl)\//.test(file) ? file : `server/${file}`;
 }
 
 /** Returns `text` with the replacement applied. Throws unless the text to replace occurs exactly once. */

@@ -3,6 +3,7 @@ import { CRON_MUTANTS } from './cron-mutants.js';
 import { EARLY_ELECTION_MUTANTS } from './early-election-mutants.js';
 import { DISCONNECT_MUTANTS } from './disconnect-mutants.js';
 import { EXPIRING_LOCK_MUTANTS } from './expiring-lock-mutants.js';
+import { FAIL_CLOSED_MUTANTS } from './fail-closed-mutants.js';
 import { FAILOVER_MUTANTS } from './failover-mutants.js';
 import { FENCE_CLIENT_MUTANTS } from './fence-client-mutants.js';
 import { FENCE_MUTANTS } from './fence-mutants.js';
@@ -69,6 +70,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(SPACE_MUTANTS, FOCUS.QUOTA),
   ...focused(FULL_STORE_MUTANTS, FOCUS.FULL_QUOTA),
   ...focused(HASH_MUTANTS, FOCUS.REPLICATION),
+  ...focused(FAIL_CLOSED_MUTANTS, FOCUS.REPLICATION),
 ];
 
 function focused(mutants: readonly Mutant[], focus: FOCUS.Focus): readonly FocusedMutant[] {

@@ -9,6 +9,8 @@ import type { MutantResult } from './run-mutant.js';
 
 const VITEST = join(ROOT, 'node_modules/vitest/vitest.mjs');
 const CONFIG = fileURLToPath(new URL('vitest.config.ts', import.meta.url));
+/** Vitest reports the AssertionError of `rejects` with the stack of a plain Error. */
+const FAILED_ASSERTION = /^(AssertionError|Error: promise resolved )/;
 
 /** Runs `test` without and with the mutant. Throws unless it passes without the mutant. */
 export async function runTest(mutant: Mutant, test: CatchingTest): Promise<MutantResult> {
@@ -17,7 +19,7 @@ export async function runTest(mutant: Mutant, test: CatchingTest): Promise<Mutan
     throw new Error(`mutant "${mutant.name}": "${test.title}" in ${test.file} is missing, or fails without the mutant`);
   const failures = (await runVitest(test, mutant)).flatMap(({ failureMessages }) => failureMessages ?? []);
   // Other errors do not count: they may come from a slow machine, or from a mutant that uses an outdated name.
-  const message = failures.find((failure) => failure.startsWith('AssertionError'));
+  const message = failures.find((failure) => FAILED_ASSERTION.test(failure));
   const found = message === undefined ? undefined : { violation: { checker: test.file, message, atMs: 0 } };
   return { mutant, seeds: 0, found };
 }
