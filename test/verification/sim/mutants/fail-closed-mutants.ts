@@ -180,7 +180,7 @@ export const FAIL_CLOSED_MUTANTS: readonly Mutant[] = [
       {
         file: 'ctl/arguments/tokens.ts',
         find: 'strict && value === undefined &&',
-        replace: 'false && value === undefined &&',
+        replace: 'strict && index < 0 &&',
       },
     ],
     test: { file: PARSER_TEST, title: 'quoratectl exits with 2 for' },
