@@ -33,6 +33,8 @@ export interface OpKind<Op> {
   measure?(op: Op, size: WriteSize, store: Store): Refusal | undefined;
   /** Runs the operation. It must not fail, because a transaction has no rollback. */
   execute(op: Op, writer: RevisionWriter): TxnOpResult;
+  /** Replaces `execute` for consecutive operations of this kind on one key, which can share reads and writes. */
+  executeAll?(ops: readonly [Op, ...Op[]], writer: RevisionWriter): readonly TxnOpResult[];
 }
 
 export function checkKey(key: ByteString, where: string): Refusal | undefined {

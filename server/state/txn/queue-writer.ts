@@ -40,15 +40,38 @@ export function groupOf({ level }: Pick<QueueView, 'level'>, job: ByteString): B
   return level < GROUP_LEVEL ? undefined : storedGroupId(job);
 }
 
+export function depthOf(keys: Pick<QueueView, 'live'>, prefix: ByteString): number {
+  return parseCount(keys.live(`${prefix}depth`)?.value) ?? 0;
+}
+
 export class QueueWriter {
   readonly #writer: RevisionWriter;
   readonly #prefix: ByteString;
   readonly #limit: number | undefined;
+  /** The depth, while it differs from the stored key. */
+  #unstoredDepth: number | undefined;
+  /** The last consumer that was found to support groups. */
+  #supportedConsumer: ByteString | undefined;
 
   constructor(writer: RevisionWriter, prefix: ByteString) {
     this.#writer = writer;
     this.#prefix = prefix;
     this.#limit = writer.level < GROUP_LEVEL ? undefined : parseCount(writer.live(`${prefix}limit`)?.value);
+  }
+
+  get depth(): number {
+    return this.#unstoredDepth ?? depthOf(this.#writer, this.#prefix);
+  }
+
+  /** From GROUP_LEVEL, the key changes only in `storeDepth`, so a batch of jobs writes it once. */
+  changeDepth(change: number): void {
+    this.#unstoredDepth = Math.max(0, this.depth + change);
+    if (this.#writer.level < GROUP_LEVEL) this.storeDepth();
+  }
+
+  storeDepth(): void {
+    if (this.#unstoredDepth !== undefined) this.#writer.set(`${this.#prefix}depth`, String(this.#unstoredDepth), 0n);
+    this.#unstoredDepth = undefined;
   }
 
   /** Stores a job that has no place in its group. A ready job joins the end of the group. */
@@ -89,7 +112,12 @@ export class QueueWriter {
     // The mark is written again, so that a client that has compared its revision advances the group only once.
     writer.delete(head);
     const next = this.takeNext(group);
-    if (next !== undefined) this.#store(READY, next, group);
+    if (next !== undefined) this.storeNext(group, next);
+  }
+
+  /** Stores the job that `takeNext` has returned behind the ready jobs. */
+  storeNext(group: ByteString, job: ByteString): void {
+    this.#store(READY, job, group);
   }
 
   /** Removes and returns the job after the head of `group`, which the caller must store as the new head. */
@@ -172,9 +200,11 @@ export class QueueWriter {
   /** A consumer of 0.10.0 gets no job of a queue with groups or a limit. */
   #mayUse(consumer: ByteString): boolean {
     const writer = this.#writer;
-    if (writer.level < GROUP_LEVEL) return true;
-    if (writer.live(`${this.#prefix}consumers/${consumer}`)?.value.startsWith(GROUP_CONSUMER_START) === true)
+    if (writer.level < GROUP_LEVEL || consumer === this.#supportedConsumer) return true;
+    if (writer.live(`${this.#prefix}consumers/${consumer}`)?.value.startsWith(GROUP_CONSUMER_START) === true) {
+      this.#supportedConsumer = consumer;
       return true;
+    }
     return (
       this.#limit === undefined && writer.find(prefixKeyRange(`${this.#prefix}heads/`), () => true, 1) === undefined
     );

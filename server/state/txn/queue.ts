@@ -2,7 +2,7 @@
  * The operations of a work queue, whose keys queue-writer.ts describes. `enqueue` gives a job to a free slot, `claim`
  * gives a slot the oldest job, and `dispatch` continues after a change of the limit or the removal of a job.
  */
-import { GROUP_CONSUMER_START, groupOfId, isGroupId, parseCount, withGroupId } from '#common/recipes/queue-groups.js';
+import { GROUP_CONSUMER_START, groupOfId, isGroupId, withGroupId } from '#common/recipes/queue-groups.js';
 import { SLOT_DIGITS } from '#common/recipes/queue.js';
 import { countLeading } from '../../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
@@ -16,6 +16,7 @@ import type { WriteSize } from '../mvcc/write-size.js';
 import { checkPositionFree } from './append.js';
 import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.js';
 import {
+  depthOf,
   GROUP_LEVEL,
   groupOf,
   JOB_BYTES_MAX,
@@ -65,18 +66,17 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
     (groupOf(store, op.value) === undefined ? undefined : measure(op.key, 0, size)) ??
     // The next job of a group moves up, and another job can get a slot.
     (movesOtherJobs(op, store) ? measureJobs(op.key, 2, size) : undefined),
-  execute(op, writer) {
+  ...sharingQueue<EnqueueOp>((op, queue, writer) => {
     const { key: prefix, value, id, place } = op;
-    const queue = new QueueWriter(writer, prefix);
     if (op.maxDepth === 0) move(queue, writer, op);
     else if (!isDuplicate(writer, op)) {
       if (id !== '') writer.set(`${prefix}ids/${id}`, '', 0n);
-      writer.set(`${prefix}depth`, String(depthOf(writer, prefix) + 1), 0n);
+      queue.changeDepth(1);
       queue.join(place, value);
     } else if (op.isRerun === true) addRerun(queue, writer, op);
-    else return depthResult(writer, prefix, false);
-    return depthResult(writer, prefix, true);
-  },
+    else return false;
+    return true;
+  }),
 };
 
 export const CLAIM: OpKind<ClaimOp> = {
@@ -103,18 +103,17 @@ export const CLAIM: OpKind<ClaimOp> = {
     (store.level < GROUP_LEVEL ? undefined : (measureJobs(op.key, 1, size) ?? measure(op.key, 0, size))) ??
     measureRerun(op.key, rerunOf(store, op.key, op.id), size) ??
     size.attach(slotKeys(op).idle, op.lease),
-  execute(op, writer) {
+  ...sharingQueue<ClaimOp>((op, queue, writer) => {
     const { key: prefix, lease } = op;
     const { name, active, idle } = slotKeys(op);
     const ending = writer.live(active);
     // The slot is in use already, or an earlier operation of the transaction has ended the attempt.
-    if ((ending?.modRevision ?? 0) !== op.token) return depthResult(writer, prefix, false);
-    const queue = new QueueWriter(writer, prefix);
+    if ((ending?.modRevision ?? 0) !== op.token) return false;
     const completed = op.isDone ? ending : undefined;
     const rerun = completed && rerunOf(writer, prefix, op.id);
     if (completed !== undefined && rerun === undefined) {
       writer.delete(`${prefix}ids/${op.id}`);
-      writer.set(`${prefix}depth`, String(Math.max(0, depthOf(writer, prefix) - 1)), 0n);
+      queue.changeDepth(-1);
     }
     const mayTake = lease !== 0n && queue.admits(op.consumer, { replaces: ending !== undefined });
     const ready = mayTake ? queue.takeReady() : undefined;
@@ -130,14 +129,14 @@ export const CLAIM: OpKind<ClaimOp> = {
       if (ending === undefined && writer.level >= GROUP_LEVEL) writer.delete(idle);
       writer.set(active, job, 0n);
     }
-    if (group !== undefined && next !== undefined && !takesNextOfGroup) queue.moveHead(group, READY, next);
+    if (group !== undefined && next !== undefined && !takesNextOfGroup) queue.storeNext(group, next);
     if (rerun !== undefined) {
       writer.set(`${prefix}ids/${op.id}`, '', 0n);
       queue.join(READY, rerun);
     }
     if (job === undefined && !mayTake) queue.fillSlot();
-    return depthResult(writer, prefix, true);
-  },
+    return true;
+  }),
 };
 
 export const DISPATCH: OpKind<DispatchOp> = {
@@ -156,7 +155,7 @@ export const DISPATCH: OpKind<DispatchOp> = {
     if (group !== '') queue.advance(group);
     let filled = 0;
     while (filled < DISPATCHED_JOBS_MAX && queue.fillSlot()) filled += 1;
-    return depthResult(writer, prefix, filled < DISPATCHED_JOBS_MAX);
+    return depthResult(queue, writer, filled < DISPATCHED_JOBS_MAX);
   },
 };
 
@@ -294,12 +293,21 @@ function isDuplicate(keys: Keys, { key: prefix, id }: EnqueueOp): boolean {
   return id !== '' && keys.live(`${prefix}ids/${id}`) !== undefined;
 }
 
-function depthOf(keys: Keys, prefix: ByteString): number {
-  return parseCount(keys.live(`${prefix}depth`)?.value) ?? 0;
+function depthResult(queue: QueueWriter, writer: RevisionWriter, applied: boolean): TxnOpResult {
+  return { kind: 'add', revision: writer.headerRevision, value: queue.depth, applied };
 }
 
-function depthResult(writer: RevisionWriter, prefix: ByteString, applied: boolean): TxnOpResult {
-  return { kind: 'add', revision: writer.headerRevision, value: depthOf(writer, prefix), applied };
+/** Runs consecutive operations on one queue with one QueueWriter. `run` returns whether its operation had an effect. */
+function sharingQueue<Op extends EnqueueOp | ClaimOp>(
+  run: (op: Op, queue: QueueWriter, writer: RevisionWriter) => boolean,
+): Pick<OpKind<Op>, 'execute' | 'executeAll'> {
+  const executeAll = (ops: readonly [Op, ...Op[]], writer: RevisionWriter): readonly TxnOpResult[] => {
+    const queue = new QueueWriter(writer, ops[0].key);
+    const results = ops.map((op) => depthResult(queue, writer, run(op, queue, writer)));
+    queue.storeDepth();
+    return results;
+  };
+  return { executeAll, execute: (op, writer) => executeAll([op], writer)[0] as TxnOpResult };
 }
 
 function measure(prefix: ByteString, jobBytes: number, size: WriteSize, jobs = 1): Refusal | undefined {

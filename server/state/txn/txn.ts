@@ -180,10 +180,24 @@ function validateRanges(store: Store, ops: readonly PlainOp[]): Refusal | undefi
   return undefined;
 }
 
-export function executePath(writer: RevisionWriter, path: TakenPath): readonly TxnOpResult[] {
-  return path.ops.map((op) =>
-    op.kind === 'txn'
-      ? { kind: 'txn', succeeded: op.path.succeeded, results: executePath(writer, op.path) }
-      : lookUpOpKind(op).execute(op, writer),
-  );
+export function executePath(writer: RevisionWriter, { ops }: TakenPath): readonly TxnOpResult[] {
+  const results: TxnOpResult[] = [];
+  for (let op = ops[0]; op !== undefined; op = ops[results.length]) {
+    if (op.kind === 'txn') {
+      results.push({ kind: 'txn', succeeded: op.path.succeeded, results: executePath(writer, op.path) });
+      continue;
+    }
+    const kind = lookUpOpKind(op);
+    if (kind.executeAll === undefined) results.push(kind.execute(op, writer));
+    else for (const result of kind.executeAll(withAlikeOps(op, ops, results.length), writer)) results.push(result);
+  }
+  return results;
+}
+
+/** Returns `first`, which is `ops[at]`, and the operations with its kind and key that directly follow it. */
+function withAlikeOps(first: PlainOp, ops: readonly TakenOp[], at: number): readonly [PlainOp, ...PlainOp[]] {
+  const alike: [PlainOp, ...PlainOp[]] = [first];
+  for (let op = ops[at + 1]; op?.kind === first.kind && op.key === first.key; op = ops[at + alike.length])
+    alike.push(op);
+  return alike;
 }

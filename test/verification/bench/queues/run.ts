@@ -21,6 +21,8 @@ export const QUEUE_PARTS = ['drain', 'add', 'latency'] as const;
 const PEER_GROUPS = 300;
 const PEER_RATIOS_MIN = { 'quorate-1': 1.5, 'quorate-3': 0.7 } as const;
 const GROUPED_RATIO_MIN = 0.8;
+/** The JIT compiler of a server or client in Node.js needs this many measurements to reach a steady rate. */
+const WARM_UPS_MIN = 3;
 const LONE_JOBS = 200;
 /** pg-boss and Graphile Worker need this release. */
 const NODE_MAJOR_MIN = 22;
@@ -108,14 +110,17 @@ async function startServer(system: System, nodeArgs: readonly string[], cleanups
   return { endpoint: contender.target.endpoint, pids: contender.pids };
 }
 
-/** Warms up each row with one measurement. The order of the rows is reversed in every round. */
+/** Warms up each system, and then measures. The order of the rows is reversed in every round. */
 async function measureInTurns(
   rows: readonly Row[],
   rounds: number,
   measure: (row: Row) => Promise<Measured>,
 ): Promise<Result[]> {
   const results = rows.map((row): Result => ({ ...row, rounds: [] }));
-  for (const row of rows) await measure(row);
+  for (const system of new Set(rows.map((row) => row.system))) {
+    const own = rows.filter((row) => row.system === system);
+    for (let pass = 0; pass * own.length < WARM_UPS_MIN; pass += 1) for (const row of own) await measure(row);
+  }
   for (let round = 0; round < rounds; round += 1) {
     for (const result of round % 2 === 0 ? results : results.toReversed()) result.rounds.push(await measure(result));
   }

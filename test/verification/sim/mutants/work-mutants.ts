@@ -91,7 +91,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'depth of a queue not lowered',
     focus: workWith('queue'),
     hazard: 'An empty queue becomes full.',
-    replacements: [{ file: QUEUE, find: 'depthOf(writer, prefix) - 1', replace: 'depthOf(writer, prefix)' }],
+    replacements: [{ file: QUEUE, find: 'queue.changeDepth(-1)', replace: 'queue.changeDepth(0)' }],
   },
   {
     name: 'queue group: a retry goes behind the next job',
