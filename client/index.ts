@@ -177,8 +177,11 @@ export type {
   ProcessOptions,
   Queue,
   QueueOptions,
+  QueueScheduleOptions,
   QueueStatsOptions,
 } from './recipes/queue/queue.js';
+export type { QueueSchedule } from './recipes/queue/queue-schedules.js';
+export type { IntervalTiming, RuleTiming, Timing } from './recipes/cron/timing.js';
 export type { QueueStats } from './recipes/queue/queue-jobs.js';
 export type { Job } from './recipes/queue/job.js';
 export type { InstanceState } from '#common/recipes/registry.js';

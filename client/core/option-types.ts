@@ -71,6 +71,7 @@ export const OPTION_TYPES = {
     'connectTimeout',
     'delay',
     'duration',
+    'every',
     'expectedDuration',
     'grace',
     'gracePeriod',

@@ -1,6 +1,6 @@
 /**
  * The stored form of a queue. The server's operations own the keys that server/state/txn/queue-writer.ts describes.
- * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION` and `consumers/LEASE`.
+ * Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION`, `consumers/LEASE`, and the keys of queue-schedules.ts.
  */
 import { isName, parseJsonObject, stringOrUndefined } from './fields.js';
 import { QUEUE_LAYOUT } from './layouts.js';
@@ -44,7 +44,20 @@ export interface ConsumerRecord {
 
 /** The prefixes of a queue's keys. `depth` and `limit` are single keys. */
 export type QueueKeys = Readonly<
-  Record<'prefix' | 'depth' | 'limit' | JobState | 'ids' | 'idle' | 'consumers' | 'heads' | 'waiting' | 'aside', string>
+  Record<
+    | 'prefix'
+    | 'depth'
+    | 'limit'
+    | JobState
+    | 'ids'
+    | 'idle'
+    | 'consumers'
+    | 'heads'
+    | 'waiting'
+    | 'aside'
+    | 'schedules',
+    string
+  >
 >;
 
 export const JOB_STATES = ['ready', 'delayed', 'active', 'dead'] as const;
@@ -103,6 +116,7 @@ export function queueKeys(name: string, namespace = ''): QueueKeys {
     heads: `${prefix}heads/`,
     waiting: `${prefix}waiting/`,
     aside: `${prefix}aside/`,
+    schedules: `${prefix}schedules/`,
   };
 }
 

@@ -168,6 +168,8 @@ const expected: Record<string, () => number[]> = {
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
   "Name of a queue's group": () => [constant('recipes/queue-groups', 'GROUP_BYTES_MAX', 'common')],
   'Jobs per group': () => [constant('recipes/queue/queue', 'GROUP_DEPTH_MAX', 'client')],
+  'Schedules per queue': () => [constant('recipes/queue-schedules', 'SCHEDULES_MAX', 'common')],
+  'Dead letters per schedule': () => [constant('recipes/queue-schedules', 'SCHEDULE_DEAD_LETTERS_MAX', 'common')],
   '`globalConcurrency` of a queue': () => [constant('recipes/queue-groups', 'QUEUE_LIMIT_MAX', 'common')],
   'Concurrency of a queue consumer': () => [constant('recipes/queue/queue', 'CONCURRENCY_MAX', 'client')],
   'Lost consumers per job': () => [

@@ -2,7 +2,6 @@
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { ParseRule } from './rule-parser.js';
 import { type Slots, slotsOf } from './slots.js';
-import type { Spec } from './spec.js';
 
 /** The fields of a rule. A rule with five fields omits the first. The values of a field repeat in each `period`. */
 const FIELDS = [
@@ -38,7 +37,10 @@ export function portableRule(rule: string, parse: ParseRule): string {
 }
 
 /** Returns the scheduled times of a rule, combining its two day fields as `dayFields` selects. */
-export function ruleSlots({ rule, timezone, dayFields }: Spec, parse: ParseRule): Slots {
+export function ruleSlots(
+  { rule, timezone, dayFields }: { readonly rule: string; readonly timezone: string; readonly dayFields?: string },
+  parse: ParseRule,
+): Slots {
   // In crontab, a day field that begins with `*` counts as unrestricted, also with a step.
   const isEitherDay = dayFields === 'crontab' && dayFieldsOf(rule).every((field) => !/^[*?]/.test(field));
   return slotsOf({ ...parse(rule), isEitherDay }, timezone);
@@ -67,17 +69,14 @@ export function checkSteps(rule: string): void {
   if (problems.length === 0) return;
   throw invalidArgument(
     `rule ${JSON.stringify(rule)} has a step that is larger than its field: ${problems.join('; ')}. ` +
-      "Put a longer interval into a larger field, as in '0 */2 * * *' for every 2 hours",
+      "Put a longer interval into a larger field, as in '0 */2 * * *' for every 2 hours, or use the option every",
   );
 }
 
 function findRuleError(rule: string): string | undefined {
   if (/^(CRON_)?TZ=/.test(rule)) return 'remove the TZ= or CRON_TZ= prefix and pass the zone as the timezone option';
   if (/^@(every|reboot)\b/.test(rule)) {
-    return (
-      "@every and @reboot name no fixed times: use a rule such as '*/5 * * * *' for every 5 minutes, or '0 */2 * * *' " +
-      'for every 2 hours. A step restarts in each hour or day, so no single rule runs every 90 minutes'
-    );
+    return '@every and @reboot name no fixed times: for a fixed interval, use the option every, as in { every: 90 * 60_000 }';
   }
   return undefined;
 }

@@ -1,6 +1,7 @@
 /** The argument of a queue's function. */
 import { withDigest } from '#common/platform/item-id.js';
 import { GROUP_BYTES_MAX, groupOfId } from '#common/recipes/queue-groups.js';
+import { parseScheduledJobId } from '#common/recipes/queue-schedules.js';
 import { DIGEST_MARK } from '#common/recipes/work-sets.js';
 import type { Op } from '../../api/txn.js';
 import { Assignment } from '../workers/assignment.js';
@@ -21,6 +22,8 @@ export interface Job<Value> extends Assignment {
   readonly attempt: number;
   /** The group that `add` was given. */
   readonly group: string | undefined;
+  /** The due time for which a schedule has added the job, or the time of `trigger`. Undefined for any other job. */
+  readonly scheduledAt: Date | undefined;
   /** A name for the fencing helpers. The jobs of a group share it, and their tokens rise. Any other job has its own. */
   readonly name: string;
   /**
@@ -32,7 +35,7 @@ export interface Job<Value> extends Assignment {
 
 const CONTROL_CHARACTERS = /\p{Cc}/gu;
 
-/** @internal Computes `name` on demand, because most jobs never use it. */
+/** @internal Computes `name` and `scheduledAt` on demand, because most jobs never use them. */
 export class JobAssignment extends Assignment {
   readonly id: string;
   readonly group: string | undefined;
@@ -43,6 +46,11 @@ export class JobAssignment extends Assignment {
     this.id = id;
     this.group = groupId === undefined ? undefined : groupOfId(groupId);
     this.#store = store;
+  }
+
+  get scheduledAt(): Date | undefined {
+    const scheduled = parseScheduledJobId(this.id);
+    return scheduled && new Date(scheduled.at);
   }
 
   get name(): string {

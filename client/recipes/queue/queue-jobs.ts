@@ -2,7 +2,7 @@
 import { decodeJob, type StoredJob } from '#common/recipes/queue.js';
 import { addition, cmp, type Condition, del, get, type Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { type TimeLeft, timeLeft } from '../../calls/waiting.js';
+import type { TimeLeft } from '../../calls/waiting.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { BATCH_OPS, checkName } from '../workers/worker.js';
 import type { QueueStore } from './queue-store.js';
@@ -57,7 +57,7 @@ export class QueueJobs {
 
   async groupStats(groupId: string, options: CallOptions): Promise<QueueStats> {
     const { deps, keys, prefix } = this.#store;
-    const left = this.#timeLeft(options);
+    const left = this.#store.timeLeft(options);
     const aside = `${keys.aside}${groupId}/`;
     const parts = [`${keys.waiting}${groupId}/`, `${aside}delayed/`, `${aside}dead/`, keys.consumers].map(count);
     const { results, revision } = await deps
@@ -95,7 +95,7 @@ export class QueueJobs {
   /** Deletes the jobs of a group, and returns their number. The head goes last, so that no other job of the group starts. */
   async deleteGroup(groupId: string, options: CallOptions): Promise<number> {
     const { deps, keys, prefix } = this.#store;
-    const left = this.#timeLeft(options);
+    const left = this.#store.timeLeft(options);
     const isOfGroup = (job: StoredJob): boolean => job.groupId === groupId;
     const aside = `${keys.aside}${groupId}/`;
     let deleted = 0;
@@ -151,7 +151,7 @@ export class QueueJobs {
   #replaceById({ id, state }: WantedJob, replace: Replace, options: CallOptions): Promise<boolean> {
     checkName('the ID of a job', id);
     const { active, dead, delayed, ready, waiting } = this.#store.keys;
-    const left = this.#timeLeft(options);
+    const left = this.#store.timeLeft(options);
     if (state === 'dead') {
       // The key of a dead letter has its ID, even if its value is no job.
       const replaceLetter: Replace = (job, ...rest) => replace({ ...job, id }, ...rest);
@@ -195,10 +195,6 @@ export class QueueJobs {
       for await (const kv of deps.kv.scan({ prefix }, { ...left(), ...snapshot }))
         if (matches(decodeJob(kv))) return kv;
     return undefined;
-  }
-
-  #timeLeft({ signal, timeout = this.#store.deps.timeoutMs }: CallOptions): TimeLeft {
-    return timeLeft(this.#store.deps.clock, { signal, timeout });
   }
 }
 

@@ -3,6 +3,7 @@ import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } f
 import { traceWork } from '../../api/tracing.js';
 import { Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
+import { type TimeLeft, timeLeft } from '../../calls/waiting.js';
 import type { LeaseId } from '../../core/ids.js';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
 import type { AddResult, TxnOp } from '../../wire/txn-wire.js';
@@ -74,6 +75,11 @@ export class QueueStore {
     this.#fetchedAt = sent;
   };
 
+  /** Returns the options for the requests of one call, which share its timeout. */
+  timeLeft({ signal, timeout = this.deps.timeoutMs }: CallOptions): TimeLeft {
+    return timeLeft(this.deps.clock, { signal, timeout });
+  }
+
   /** The quorum clock, on which producers and consumers agree even if their own clocks differ. */
   now(): number {
     return Math.floor(knownTime(this.deps));
@@ -105,12 +111,17 @@ export class QueueStore {
    * the operation that removes the job. With `skipsDeadLetters`, a dead letter does not block its group.
    */
   move(job: StoredJob, place: string, skipsDeadLetters = false): Op<unknown> {
-    const key = this.prefix;
     const where = job.error === undefined ? place : `dead/${job.id}/`;
-    const fields = { value: encodeJob(job), place: where, id: '', maxDepth: 0 };
+    const value = encodeJob(job);
     const leavesGroup = skipsDeadLetters && job.error !== undefined && job.groupId !== undefined;
-    if (!leavesGroup) return new Op({ kind: 'enqueue', key, fields });
-    return new Op({ kind: 'groupEnqueue', key, fields: { ...fields, rerun: false, maxGroupDepth: 0, leavesGroup } });
+    if (!leavesGroup) return this.write(value, where);
+    const fields = { value, place: where, id: '', maxDepth: 0, rerun: false, maxGroupDepth: 0, leavesGroup };
+    return new Op({ kind: 'groupEnqueue', key: this.prefix, fields });
+  }
+
+  /** Returns the operation that stores a value at `place`. A transaction that uses a queue cannot `put` one of its keys. */
+  write(value: Buffer, place: string): Op<unknown> {
+    return new Op({ kind: 'enqueue', key: this.prefix, fields: { value, place, id: '', maxDepth: 0 } });
   }
 
   /** Returns the operation that fills free slots, after it has stored a `limit` or replaced the head of the group `advance`. */

@@ -1,10 +1,11 @@
-/** The duties of a queue's oldest consumer: it requeues the jobs of dead consumers and due jobs, and repairs groups. */
+/** The duties of a queue's oldest consumer: it requeues lost and delayed jobs, repairs groups, and runs the schedules. */
 import { decodeConsumer, decodeJob, type StoredJob } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
 import { cmp, type Condition, del, get } from '../../api/txn.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { repairGroups } from './group-repair.js';
 import { isUnchanged } from './queue-jobs.js';
+import { QueueScheduler } from './queue-scheduler.js';
 import { BACK, frontPlace, type QueueStore } from './queue-store.js';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../workers/worker.js';
 
@@ -28,6 +29,7 @@ export class QueueUpkeep {
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
   #isOldest = false;
+  #runsSchedules = false;
   /** The revision of the consumer list for which the jobs of dead consumers were last requeued. */
   #recoveredAt = 0;
   /** No delayed job has a lower key, so a read skips the deleted keys before it. Undefined if there is no such job. */
@@ -58,15 +60,17 @@ export class QueueUpkeep {
     const own = keys.get(this.#consumerKey(this.#worker.lease.id));
     if (own === undefined) throw lost('the key of the consumer was deleted');
     if (!this.#isOldest) {
-      const isAhead = (kv: KeyValue): boolean =>
-        kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
-      if ([...keys.values()].some(isAhead)) {
+      const older = [...keys.values()]
+        .flatMap((kv) => (kv.createRevision < own.createRevision ? (decodeConsumer(kv.text()) ?? []) : []))
+        .filter(({ stopping }) => !stopping);
+      // A consumer of 0.10.0 knows neither groups nor schedules.
+      if (!older.some(({ supportsGroups }) => supportsGroups)) this.#runGroupsAndSchedules();
+      if (older.length > 0) {
         this.#outage = undefined;
         return undefined;
       }
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());
-      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#skipsDeadLetters));
     }
     const returnMs = (): number => (this.#outage?.waitsUntil ?? Infinity) - this.#worker.deps.clock.now();
     if (returnMs() <= 0) {
@@ -80,6 +84,13 @@ export class QueueUpkeep {
     const waitMs = this.#store.dueAt(this.#firstDelayed) - this.#store.now();
     if (waitMs <= 0) await this.#requeueDue(this.#firstDelayed);
     return Math.max(0, Math.min(waitMs, returnMs(), SLEEP_MS_MAX));
+  }
+
+  #runGroupsAndSchedules(): void {
+    if (this.#runsSchedules) return;
+    this.#runsSchedules = true;
+    void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#skipsDeadLetters));
+    void this.#worker.spawn(new QueueScheduler(this.#worker, this.#store).run());
   }
 
   async #recover(joinedAt: number): Promise<void> {

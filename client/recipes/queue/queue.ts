@@ -4,7 +4,7 @@ import type { Lease } from '../../api/lease.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import type { Op } from '../../api/txn.js';
 import { anyValue, type Checked, checkSchema, type Codec, plainJson, TypedValues } from '../../api/typed-values.js';
-import { isRecord } from '../../core/argument-types.js';
+import { checkObject, isRecord } from '../../core/argument-types.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
@@ -14,10 +14,13 @@ import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quo
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult } from '../../wire/txn-wire.js';
+import { loadParser } from '../cron/rule-parser.js';
+import { newTiming, type Timing, TIMING_OPTIONS } from '../cron/timing.js';
 import type { Job } from './job.js';
 import { QueueConsumer } from './queue-consumer.js';
 import { QueueJobs, type QueueStats } from './queue-jobs.js';
 import { type NewJob, QueueProducer } from './queue-producer.js';
+import { type QueueSchedule, QueueSchedules } from './queue-schedules.js';
 import { BACK, frontPlace, QueueStore } from './queue-store.js';
 import { checkName, runWorker, WORKER_OPTIONS, type WorkerOptions, type WorkDeps } from '../workers/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
@@ -84,6 +87,12 @@ export interface QueueStatsOptions extends CallOptions {
   readonly group?: string;
 }
 
+/** Options of {@link Queue.schedule}. */
+export interface QueueScheduleOptions extends CallOptions {
+  /** The group of the schedule's jobs. Default: none. */
+  readonly group?: string;
+}
+
 /** A job that has used up its attempts, or that matches the schema of no consumer. */
 export interface DeadLetter {
   readonly id: string;
@@ -104,7 +113,7 @@ const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = {
 };
 const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, group: true, delay: true, rerun: true };
 const ADD_OPTIONS = { ...JOB_OPTIONS, ...CALL_OPTIONS };
-const STATS_OPTIONS: NamesOf<QueueStatsOptions> = { group: true, ...CALL_OPTIONS };
+const GROUP_OPTIONS: NamesOf<QueueStatsOptions & QueueScheduleOptions> = { group: true, ...CALL_OPTIONS };
 const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   concurrency: true,
   globalConcurrency: true,
@@ -127,7 +136,19 @@ export class Queue<Input, Output = Input> {
     describeTimeouts(
       this,
       'queue',
-      { add: 1, addOp: 1, stats: 0, retryDeadLetter: 1, deleteDeadLetter: 1, release: 1, cancel: 1, cancelGroup: 1 },
+      {
+        add: 1,
+        addOp: 1,
+        stats: 0,
+        retryDeadLetter: 1,
+        deleteDeadLetter: 1,
+        release: 1,
+        cancel: 1,
+        cancelGroup: 1,
+        schedule: 3,
+        unschedule: 1,
+        trigger: 1,
+      },
       (self) => self.#store.deps,
     );
   }
@@ -136,6 +157,7 @@ export class Queue<Input, Output = Input> {
   readonly #values: TypedValues<Input, Output>;
   readonly #jobs: QueueJobs;
   readonly #producer: QueueProducer;
+  readonly #schedules: QueueSchedules;
   readonly #limits: Readonly<Record<'maxDepth' | 'maxGroupDepth', number>>;
 
   /** @internal */
@@ -151,6 +173,7 @@ export class Queue<Input, Output = Input> {
     this.#values = new TypedValues(value, codec);
     this.#jobs = new QueueJobs(this.#store);
     this.#producer = new QueueProducer(deps);
+    this.#schedules = new QueueSchedules(this.#store);
     this.#limits = { maxDepth, maxGroupDepth };
   }
 
@@ -243,7 +266,7 @@ export class Queue<Input, Output = Input> {
 
   /** Counts the jobs of the queue or of one `group` in each state, and the consumers. */
   async stats(options: QueueStatsOptions = {}): Promise<QueueStats> {
-    checkOptions('queue.stats', options, STATS_OPTIONS);
+    checkOptions('queue.stats', options, GROUP_OPTIONS);
     const { group, signal, timeout } = options;
     const reading = { signal, timeout };
     return group === undefined ? this.#jobs.stats(reading) : this.#jobs.groupStats(checkedGroupId(group), reading);
@@ -310,6 +333,77 @@ export class Queue<Input, Output = Input> {
     return this.#jobs.deleteGroup(checkedGroupId(group), options);
   }
 
+  /**
+   * Creates or replaces a schedule, which adds a job with `value` at each due time while the queue has a consumer. It adds
+   * none while its previous job waits or runs, and afterwards only one for the latest missed time. Repeating an unchanged
+   * schedule writes nothing.
+   *
+   * @throws INVALID_ARGUMENT, INVALID_VALUE, QUEUE_FULL at 100,000 schedules, or UNSUPPORTED while one of the queue's
+   * consumers runs a release before 0.11.0.
+   * @example
+   * ```ts
+   * await reports.schedule('acme', { rule: '0 9 * * *', timezone: 'Asia/Tokyo' }, { to: 'ops@acme.test' });
+   * ```
+   */
+  async schedule(
+    id: string,
+    timing: Timing,
+    value: Input,
+    options: QueueScheduleOptions = {},
+  ): Promise<{ readonly next: Date }> {
+    checkName('the ID of a schedule', id);
+    checkObject(
+      "a schedule needs a timing such as { rule: '0 3 * * *', timezone: 'UTC' } or { every: 60_000 }",
+      timing,
+    );
+    checkOptions('queue.schedule', timing, TIMING_OPTIONS);
+    checkOptions('queue.schedule', options, GROUP_OPTIONS);
+    const groupId = options.group === undefined ? undefined : checkedGroupId(options.group);
+    const left = this.#store.timeLeft(options);
+    const parse = await loadParser();
+    const checked = { timing: newTiming(timing, parse), groupId, ...this.#limits };
+    const { payload } = await this.#encode(value, groupId);
+    return { next: new Date(await this.#schedules.put(id, { ...checked, payload }, parse, left)) };
+  }
+
+  /** Deletes a schedule, but no job that it has added. Returns false if there is no such schedule. */
+  async unschedule(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkName('the ID of a schedule', id);
+    checkOptions('queue.unschedule', options, CALL_OPTIONS);
+    return this.#schedules.delete(id, options);
+  }
+
+  /** Iterates over the schedules, in the order of their keys. */
+  async *schedules(options: CallOptions = {}): AsyncGenerator<QueueSchedule<Output>, void, undefined> {
+    checkOptions('queue.schedules', options, CALL_OPTIONS);
+    yield* this.#schedules.list((payload, id) => this.#values.decode(payload, `schedule ${id}`), options);
+  }
+
+  /**
+   * Adds a job of a schedule now, and leaves its due times unchanged. Returns the job's ID. `added` is false, and there is
+   * no ID, while the schedule's previous job waits or runs.
+   *
+   * @throws KEY_NOT_FOUND if there is no such schedule, or QUEUE_FULL.
+   */
+  async trigger(
+    id: string,
+    options: CallOptions = {},
+  ): Promise<{ readonly id: string | undefined; readonly added: boolean }> {
+    checkName('the ID of a schedule', id);
+    checkOptions('queue.trigger', options, CALL_OPTIONS);
+    const jobId = await this.#schedules.trigger(id, this.#store.timeLeft(options));
+    return { id: jobId, added: jobId !== undefined };
+  }
+
+  /** `bytes` includes the group. */
+  async #encode(job: Input, groupId = ''): Promise<{ readonly payload: Buffer; readonly bytes: number }> {
+    const payload = bufferFrom(await this.#values.encode(job));
+    const bytes = payload.length + groupId.length;
+    if (bytes <= PAYLOAD_BYTES_MAX) return { payload, bytes };
+    const detail = `the job has ${bytes} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
+    throw new QuorateError('REQUEST_TOO_LARGE', { detail });
+  }
+
   async #prepare(job: Input, options: JobOptions, reading: CallOptions): Promise<NewJob> {
     const store = this.#store;
     const { id = randomId(store.deps.random, 3), delay = 0, rerun = false } = options;
@@ -318,12 +412,7 @@ export class Queue<Input, Output = Input> {
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
     if (rerun && (options.id === undefined || delay > 0))
       throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
-    const payload = bufferFrom(await this.#values.encode(job));
-    const bytes = payload.length + (groupId?.length ?? 0);
-    if (bytes > PAYLOAD_BYTES_MAX) {
-      const detail = `the job has ${bytes} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
-      throw new QuorateError('REQUEST_TOO_LARGE', { detail });
-    }
+    const { payload, bytes } = await this.#encode(job, groupId);
     if (delay > 0 && !store.hasFreshTime)
       await withRetries(store.deps, { ...reading, timeout: reading.timeout ?? store.deps.timeoutMs }, store.fetchTime);
     const stored = { id, groupId, failures: 0, losses: 0, payload };

@@ -353,6 +353,10 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       deleteDeadLetter: ['id', CALL],
       release: ['id', CALL],
       cancel: ['id', CALL],
+      schedule: ['id', { every: 60_000, ...unset('rule timezone dayFields') }, 1, { ...CALL, group: undefined }],
+      schedules: [CALL],
+      trigger: ['id', CALL],
+      unschedule: ['id', CALL],
     }),
   },
   Assignment: {

@@ -1,0 +1,120 @@
+/** Adds the jobs of due schedules. One transaction adds a job and moves its schedule on, so a due time adds at most one. */
+import { groupOfId, parseCount } from '#common/recipes/queue-groups.js';
+import { SCHEDULE_DEAD_LETTERS_MAX } from '#common/recipes/queue-schedules.js';
+import { get, type Op } from '../../api/txn.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { isQuorateError, isUnavailable, messageOf } from '../../core/quorate-error.js';
+import type { ParseRule } from '../cron/rule-parser.js';
+import { timingIn, timingSlots } from '../cron/timing.js';
+import { BATCH_OPS } from '../workers/worker.js';
+import type { QueueStore } from './queue-store.js';
+import { isAsRead, isBusy, jobOf, readSchedules, type ScheduleState, storeOps } from './schedule-state.js';
+
+/** The schedules that share a transaction. Each takes three conditions and three operations. */
+export const BATCH_SCHEDULES = Math.floor(BATCH_OPS / 3);
+/** The next due time of a rule that has no further one. */
+const NEVER = Number.MAX_SAFE_INTEGER;
+
+export type Outcome =
+  /** The schedule has added its job, or is not due. */
+  | { readonly kind: 'next'; readonly at: number }
+  /** The schedule has an unfinished job, or too many dead letters. */
+  | { readonly kind: 'waitsForJob' }
+  | { readonly kind: 'refused'; readonly reason: string }
+  /** The schedule or its jobs have changed since the read. */
+  | { readonly kind: 'conflict' };
+
+/** A schedule whose job can be added. */
+interface Due {
+  readonly state: ScheduleState;
+  readonly nextAt: number;
+  readonly ops: readonly Op<unknown>[];
+}
+
+export class DueJobs {
+  readonly #store: QueueStore;
+  readonly #parse: ParseRule;
+  readonly #now: () => number;
+
+  constructor(store: QueueStore, parse: ParseRule, now: () => number) {
+    this.#store = store;
+    this.#parse = parse;
+    this.#now = now;
+  }
+
+  /** Returns the outcome for each of the schedules `ids` that exists. After an outage, the call can be repeated. */
+  async add(ids: readonly string[], options: CallOptions): Promise<ReadonlyMap<string, Outcome>> {
+    const outcomes = new Map<string, Outcome>();
+    const states = await readSchedules(this.#store, ids, options);
+    const now = this.#now();
+    const isFree = (state: ScheduleState): boolean => !isBusy(state) && state.deadLetters < SCHEDULE_DEAD_LETTERS_MAX;
+    for (const { id, nextAt } of states)
+      outcomes.set(id, nextAt > now ? { kind: 'next', at: nextAt } : { kind: 'waitsForJob' });
+    const candidates = states.filter((state) => state.nextAt <= now && isFree(state));
+    const obstacles = await this.#findObstacles(candidates, options);
+    const due = candidates.flatMap((state, at) => {
+      const plan = obstacles[at] ?? this.#plan(state, now);
+      if (typeof plan !== 'string') return plan;
+      outcomes.set(state.id, { kind: 'refused', reason: plan });
+      return [];
+    });
+    if (due.length > 0) await this.#commit(due, outcomes, options);
+    return outcomes;
+  }
+
+  /** Returns why each schedule cannot add a job now. The server would accept a job for a blocked group. */
+  async #findObstacles(
+    states: readonly ScheduleState[],
+    options: CallOptions,
+  ): Promise<readonly (string | undefined)[]> {
+    if (states.length === 0) return [];
+    const { deps, keys, prefix } = this.#store;
+    const groupIds = states.flatMap(({ schedule }) => schedule.groupId ?? []);
+    const read = deps.txn().then(get(keys.depth), ...groupIds.map((groupId) => get(keys.heads + groupId)));
+    const [depth, ...heads] = (await read.commit(options)).results;
+    const blocked = groupIds.filter((_, at) => (prefix + (heads[at]?.text() ?? '')).startsWith(keys.dead));
+    return states.map(({ schedule: { groupId, maxDepth } }) => {
+      if ((parseCount(depth?.text()) ?? 0) >= maxDepth) return `the queue has reached its maxDepth of ${maxDepth}`;
+      const isBlocked = groupId !== undefined && blocked.includes(groupId);
+      return isBlocked ? `a dead letter blocks the group ${JSON.stringify(groupOfId(groupId))}` : undefined;
+    });
+  }
+
+  /** Adds only the latest of the times that have passed. Returns the error's message if this process cannot use the timing. */
+  #plan(state: ScheduleState, now: number): Due | string {
+    const store = this.#store;
+    try {
+      const slots = timingSlots(timingIn(state.schedule.timing), this.#parse);
+      const lastAt = slots.newest(state.nextAt, now) ?? state.nextAt;
+      const nextAt = slots.next(lastAt) ?? NEVER;
+      const { op } = jobOf(store, state, lastAt, 'due');
+      return { state, nextAt, ops: [...storeOps(store, state.id, { ...state.schedule, lastAt }, nextAt), op] };
+    } catch (error) {
+      if (isQuorateError(error, 'INVALID_ARGUMENT')) return messageOf(error);
+      throw error;
+    }
+  }
+
+  /** One schedule can fail a shared transaction, so each is then tried alone. */
+  async #commit(due: readonly Due[], outcomes: Map<string, Outcome>, options: CallOptions): Promise<void> {
+    const failure = await this.#tryCommit(due, options);
+    if (failure !== undefined && due.length > 1)
+      return void (await Promise.all(due.map((one) => this.#commit([one], outcomes, options))));
+    for (const { state, nextAt } of due) outcomes.set(state.id, failure ?? { kind: 'next', at: nextAt });
+  }
+
+  async #tryCommit(due: readonly Due[], options: CallOptions): Promise<Outcome | undefined> {
+    const store = this.#store;
+    const txn = store.deps
+      .txn()
+      .if(...due.flatMap(({ state }) => isAsRead(store, state)))
+      .then(...due.flatMap(({ ops }) => ops));
+    try {
+      return (await txn.commit(options)).ok ? undefined : { kind: 'conflict' };
+    } catch (error) {
+      const isRefusal = isQuorateError(error) && error.outcome === 'notApplied' && !isUnavailable(error);
+      if (!isRefusal || options.signal?.aborted === true) throw error;
+      return { kind: 'refused', reason: messageOf(error) };
+    }
+  }
+}
