@@ -132,6 +132,7 @@ export type { LeaseState } from './core/lease-deadline.js';
 export type { Outcome } from './core/outcome.js';
 export { isLockLost } from './core/lock-loss.js';
 export { type ErrorFacts, isQuorateError, QuorateError } from './core/quorate-error.js';
+export { RetryAfterError } from './core/retry-after.js';
 export type { Clock, Timer } from './lib/clock.js';
 export type { Logger } from './lib/logger.js';
 export type { Random } from './lib/random.js';
