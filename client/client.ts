@@ -9,7 +9,7 @@ import type { WatchStart } from './calls/watch-starts.js';
 import type { CronJob } from './recipes/cron/run.js';
 import type { Schedule } from './recipes/cron/schedule.js';
 import { Schedules } from './recipes/cron/schedules.js';
-import type { CronOptions } from './recipes/cron/spec.js';
+import type { CronOptions, IntervalCronOptions } from './recipes/cron/spec.js';
 import type { DroppedCalls } from './calls/dropped-calls.js';
 import type { Admission } from './recipes/runtime/admission.js';
 import { BackgroundReleases } from './recipes/locks/background-releases.js';
@@ -301,8 +301,9 @@ export class Client implements AsyncDisposable {
    * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED on etcd.
    * @example
    * await client.cron('cleanup', { rule: '0 3 * * *', timezone: 'UTC' }, async () => cleanUp());
+   * await client.cron('sync', { every: 90 * 60_000 }, async () => sync());
    */
-  cron(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
+  cron(name: string, options: CronOptions | IntervalCronOptions, job: CronJob): Promise<Schedule> {
     return this.schedules.start(name, options, job);
   }
 

@@ -86,7 +86,7 @@ export type { CronJob, CronRun } from './recipes/cron/run.js';
 export type { RunState } from '#common/recipes/schedule-records.js';
 export type { Schedule } from './recipes/cron/schedule.js';
 export type { PastRun, ScheduleInfo, Schedules } from './recipes/cron/schedules.js';
-export type { CronOptions } from './recipes/cron/spec.js';
+export type { CronOptions, IntervalCronOptions } from './recipes/cron/spec.js';
 export { connect, createAdmin, type InProcessServer } from './connect.js';
 export { createClient, type CreateClientOptions } from './create-client.js';
 export type { ErrorCode } from './core/error-code.js';

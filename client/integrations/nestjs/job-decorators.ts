@@ -6,7 +6,7 @@ import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { outageGraceOf } from '../../core/outage-options.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
-import { CRON_OPTIONS, type CronOptions } from '../../recipes/cron/spec.js';
+import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions } from '../../recipes/cron/spec.js';
 import type { LeadOptions } from '../../recipes/elections/election.js';
 import type { FullTerm } from '../../recipes/elections/term.js';
 import { keysToRead } from '../../recipes/locks/grant-values.js';
@@ -23,7 +23,7 @@ export type JobDecorator<Argument> = <Method extends (argument: Argument) => unk
 ) => void;
 
 export type JobSpec =
-  | { readonly decorator: '@ClusterCron'; readonly name: string; readonly options: CronOptions }
+  | { readonly decorator: '@ClusterCron'; readonly name: string; readonly options: CronOptions | IntervalCronOptions }
   | { readonly decorator: '@LeaderOnly'; readonly name: string; readonly options: LeaderOnlyOptions }
   | { readonly decorator: '@EveryInstance'; readonly name: string };
 
@@ -54,8 +54,9 @@ const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
  * async report(run: CronRun): Promise<void> {}
  * ```
  */
-export function ClusterCron(name: string, options: CronOptions): JobDecorator<CronRun> {
-  if (typeof options !== 'object' || options === null) throw invalid('@ClusterCron needs { rule, timezone }', options);
+export function ClusterCron(name: string, options: CronOptions | IntervalCronOptions): JobDecorator<CronRun> {
+  if (typeof options !== 'object' || options === null)
+    throw invalid('@ClusterCron needs { rule, timezone } or { every }', options);
   checkOptions('@ClusterCron', options, CRON_OPTIONS);
   return marker({ decorator: '@ClusterCron', name, options });
 }

@@ -21,7 +21,7 @@ import type { CronDeps } from './cron-deps.js';
 import { checkUnoccupied } from './ownership.js';
 import { perform } from './perform.js';
 import type { CronRun } from './run.js';
-import type { LocalOptions, Spec } from './spec.js';
+import type { LocalOptions, Policy } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
 import { type ClaimArgs, claimDelayMs } from './claim.js';
@@ -33,7 +33,8 @@ export interface RunCoordinator {
   readonly onComplete: (key: string) => void;
 }
 
-export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'> & {
+export type ClusterPolicy = Pick<Policy, 'overlap' | 'startWithin' | 'keep'> & {
+  readonly timezone: string;
   readonly local: LocalOptions;
 };
 

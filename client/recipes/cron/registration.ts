@@ -1,4 +1,4 @@
-/** Stores the rule and options of a schedule in the cluster. All instances follow the stored version. */
+/** Stores the timing and options of a schedule in the cluster. All instances follow the stored version. */
 import { type ScheduleKeys, slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import { lastFrom, lastText } from '#common/recipes/schedule-records.js';
 import { cmp, get, put } from '../../api/txn.js';
@@ -6,12 +6,12 @@ import { revision } from '../../core/ids.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { commitWithRetries } from '../runtime/retry.js';
 import type { CronDeps } from './cron-deps.js';
-import { ruleSlots } from './crontab.js';
 import { checkUnoccupied } from './ownership.js';
 import { commonSlots, slotsInForce } from './rule-change.js';
 import type { ParseRule } from './rule-parser.js';
 import type { Slots } from './slots.js';
 import { type Spec, specFrom, specText, type StoredSpec, storedSpecFrom } from './spec.js';
+import { isSameTiming, timingSlots } from './timing.js';
 
 /** The `modRevision` of a key that does not exist. */
 const NEVER = revision(0);
@@ -43,16 +43,15 @@ export async function register(
     if (isKnown && last !== undefined) return 'unchanged';
     // Call `now` only after the read above: it uses the member's clock, which is unknown until a response arrives.
     const asOf = now();
-    // If the cron rule is unchanged, keep its registration time (`since`), so that its pending runs still happen.
-    const isSameRule =
-      stored?.rule === spec.rule && stored.timezone === spec.timezone && stored.dayFields === spec.dayFields;
-    const since = isSameRule ? stored.since : asOf;
+    // If the timing is unchanged, keep its registration time (`since`), so that its pending runs still happen.
+    const keepsTiming = stored !== undefined && isSameTiming(stored, spec);
+    const since = keepsTiming ? stored.since : asOf;
     const { slot } = last ?? { slot: asOf };
-    const rule = ruleSlots(spec, parse);
-    const carried = isSameRule ? stored.carried : pendingInBoth(stored, rule, parse, slot, asOf);
-    const next = slotsInForce(rule, { since, carried }).next(slot);
+    const slots = timingSlots(spec, parse);
+    const carried = keepsTiming ? stored.carried : pendingInBoth(stored, slots, parse, slot, asOf);
+    const next = slotsInForce(slots, { since, carried }).next(slot);
     const newLast = lastText({ slot, claim: last?.claim ?? claim, next });
-    // Whether a manually triggered run is still unclaimed. If the rule changes, the transaction below keeps that run.
+    // Whether a manually triggered run is still unclaimed. If the timing changes, the transaction below keeps that run.
     const isTriggered = (slotIn(triggerEntry?.text() ?? '') ?? 0) > slot;
     const txn = deps
       .txn()
@@ -62,8 +61,8 @@ export async function register(
       )
       .then(
         put(keys.last, newLast),
-        ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }))]),
-        ...(isTriggered && !isKnown && !isSameRule ? [put(keys.triggered, slotText(since + 1))] : []),
+        ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }, specEntry?.text()))]),
+        ...(isTriggered && !isKnown && !keepsTiming ? [put(keys.triggered, slotText(since + 1))] : []),
       );
     if ((await commitWithRetries(deps, { signal }, txn)).ok) return 'written';
   }
@@ -71,14 +70,14 @@ export async function register(
 
 function pendingInBoth(
   old: StoredSpec | undefined,
-  rule: Slots,
+  slots: Slots,
   parse: ParseRule,
   decided: number,
   now: number,
 ): readonly number[] {
   if (old === undefined) return [];
   try {
-    return commonSlots(slotsInForce(ruleSlots(old, parse), old), rule, decided, now);
+    return commonSlots(slotsInForce(timingSlots(old, parse), old), slots, decided, now);
   } catch (error) {
     // An invalid stored rule has no pending runs, and must not block its own replacement.
     if (isQuorateError(error, 'INVALID_ARGUMENT')) return [];
@@ -86,7 +85,7 @@ function pendingInBoth(
   }
 }
 
-/** Returns whether two specs have the same rule and options. */
+/** Returns whether two specs have the same timing and options. */
 export function isSame(a: Spec, b: Spec): boolean {
   return JSON.stringify(specFrom(a)) === JSON.stringify(specFrom(b));
 }

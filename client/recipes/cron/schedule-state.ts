@@ -20,9 +20,7 @@ export interface Retry extends Attempt {
 }
 
 /** The stored options and their mod revision. A claim checks that revision, so no run starts under outdated options. */
-export interface CurrentSpec extends StoredSpec {
-  readonly revision: Revision;
-}
+export type CurrentSpec = StoredSpec & { readonly revision: Revision };
 
 export interface ScheduleState {
   /** Undefined if the schedule is not registered or its stored spec is unreadable. */

@@ -15,7 +15,6 @@ import { type Attempt, readScheduleState, type CurrentSpec, type Retry } from '.
 import { Calendar } from './calendar.js';
 import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
 import type { CronDeps } from './cron-deps.js';
-import { ruleSlots } from './crontab.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { ownerOf, perform } from './perform.js';
 import { nextStep, type Step } from './plan.js';
@@ -24,6 +23,7 @@ import { slotsInForce } from './rule-change.js';
 import type { ParseRule } from './rule-parser.js';
 import type { CronJob, CronRun } from './run.js';
 import type { LocalOptions, Spec } from './spec.js';
+import { timingSlots } from './timing.js';
 import { TrustedTime } from './trusted-time.js';
 import { enclosingTasks, type Task } from '../supervision/running-tasks.js';
 import { stopReason } from '../supervision/stopping.js';
@@ -133,7 +133,7 @@ export class Schedule implements AsyncDisposable {
 
   #msUntilFirstRun(): number {
     const { name, spec, parse, deps } = this.#args;
-    const calendar = new Calendar(name, spec, ruleSlots(spec, parse));
+    const calendar = new Calendar(name, spec, timingSlots(spec, parse));
     const next = calendar.next(deps.clock.wallTime());
     return next === undefined ? Infinity : calendar.dueAt(next) - deps.clock.wallTime();
   }
@@ -222,10 +222,11 @@ export class Schedule implements AsyncDisposable {
     if (this.#rule?.spec.revision === spec.revision) return this.#rule.calendar;
     const { spec: own, deps, name } = this.#args;
     if (!isSame(spec, own)) {
-      const rule = `${JSON.stringify(spec.rule)} in ${spec.timezone}`;
-      deps.logger.warn(`schedule ${JSON.stringify(name)} follows the registration of another instance: ${rule}`, spec);
+      const when =
+        spec.every === undefined ? `${JSON.stringify(spec.rule)} in ${spec.timezone}` : `every ${spec.every} ms`;
+      deps.logger.warn(`schedule ${JSON.stringify(name)} follows the registration of another instance: ${when}`, spec);
     }
-    const calendar = new Calendar(name, spec, slotsInForce(ruleSlots(spec, this.#args.parse), spec));
+    const calendar = new Calendar(name, spec, slotsInForce(timingSlots(spec, this.#args.parse), spec));
     this.#rule = { spec, calendar };
     return calendar;
   }

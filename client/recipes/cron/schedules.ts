@@ -3,6 +3,7 @@ import { lastFrom, type RunState } from '#common/recipes/schedule-records.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
+import { checkObject } from '../../core/argument-types.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
@@ -10,13 +11,13 @@ import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronDeps } from './cron-deps.js';
-import { checkOneDayField, checkSteps, portableRule } from './crontab.js';
 import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
-import { CRON_OPTIONS, type CronOptions, localOptionsFrom, specFrom } from './spec.js';
-import { checkUnambiguous } from './zone.js';
+import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions, localOptionsFrom, policyFrom } from './spec.js';
+import { newTiming } from './timing.js';
+import { checkTimezone, checkUnambiguous } from './zone.js';
 
 /** One entry in the history of a schedule. */
 export interface PastRun {
@@ -48,9 +49,11 @@ export interface PastRun {
 /** A summary of one schedule, returned by {@link Schedules.list}. */
 export interface ScheduleInfo {
   readonly name: string;
-  /** The cron rule. Undefined for a `clusterCron` task, whose rule is known only to `node-cron`. */
+  /** The cron rule. Undefined for an interval, and for a `clusterCron` task, whose rule is known only to `node-cron`. */
   readonly rule: string | undefined;
   readonly timezone: string | undefined;
+  /** The interval in milliseconds, if the schedule has one instead of a rule. */
+  readonly every?: number;
   /** The next scheduled time, without `spread`. If it is long past, no instance is running the schedule. */
   readonly next: Date | undefined;
   /** The schedule's newest recorded run, which may still be running or may have been skipped. */
@@ -174,17 +177,15 @@ export class Schedules {
   }
 
   /** @internal Applications call `client.cron`. */
-  async start(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
+  async start(name: string, options: CronOptions | IntervalCronOptions, job: CronJob): Promise<Schedule> {
     checkName(name);
     checkOptions('client.cron', options, CRON_OPTIONS);
-    const given = specFrom(options);
-    checkUnambiguous(given.timezone);
+    checkObject("a schedule needs options such as { rule: '0 3 * * *', timezone: 'UTC' }", options);
+    const policy = policyFrom(options);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
     const local = localOptionsFrom(options);
     const parse = await loadParser();
-    const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
-    checkSteps(given.rule);
-    if (options.dayFields === undefined) checkOneDayField(spec.rule);
+    const spec = { ...newTiming(options, parse), ...policy };
     if (options.replace === true) void this.#open.get(name)?.close({ timeout: Infinity });
     const args = { deps: this.#deps, name, spec, parse, job, local, executing: this.#executing };
     return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));
@@ -194,8 +195,10 @@ export class Schedules {
   async coordinate(name: string, options: Omit<CronOptions, 'rule'>): Promise<ClusterCron> {
     checkName(name);
     checkOptions('clusterCron', options, CLUSTER_CRON_OPTIONS);
-    const policy = { ...specFrom({ ...options, rule: '' }), local: localOptionsFrom(options) };
-    checkUnambiguous(policy.timezone);
+    const { timezone } = options;
+    checkTimezone(timezone);
+    checkUnambiguous(timezone);
+    const policy = { ...policyFrom(options), timezone, local: localOptionsFrom(options) };
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));
   }
 
@@ -241,6 +244,7 @@ export class Schedules {
       name,
       rule: spec?.rule,
       timezone: spec?.timezone,
+      ...(spec?.every !== undefined && { every: spec.every }),
       next: last?.next === undefined ? undefined : new Date(last.next),
       lastRun: runs[0],
       failures: runs.filter(({ state }) => state === 'failed' || state === 'lost').length,

@@ -10,7 +10,7 @@ import type { Direction, RuleFields } from './days.js';
 import { LocalTimes, SECOND_MS } from './local-times.js';
 import { checkTimezone, WINDOW_MS, type Zone, zoneOf } from './zone.js';
 
-/** The scheduled times of a rule, as epoch milliseconds in whole seconds, through the year 9999. */
+/** The scheduled times of a rule or an interval, as epoch milliseconds, through the year 9999. */
 export interface Slots {
   /** Returns the first scheduled time later than `after`, or undefined if there is none through the year 9999. */
   next(after: number): number | undefined;

@@ -4,7 +4,6 @@ import { parseJsonObject } from '#common/recipes/fields.js';
 import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import type { SpecTiming } from '#common/recipes/schedule-records.js';
 import { TTL_MS_MAX } from '../../calls/expiring-writes.js';
-import { checkObject } from '../../core/argument-types.js';
 import { checkTtl } from '../../core/durations.js';
 import { checkInteger } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
@@ -12,20 +11,11 @@ import { type LeaseTerms, TTL_MS } from '../../core/lease-terms.js';
 import { outageGraceOf, type OutageOptions } from '../../core/outage-options.js';
 import { invalidArgument, type QuorateError, textOf } from '../../core/quorate-error.js';
 import type { Limits } from '../supervision/owned.js';
-import { checkTimezone } from './zone.js';
 import { DAY_MS } from './days.js';
+import { type IntervalTiming, type RuleTiming, type Timing, TIMING_OPTIONS, timingIn } from './timing.js';
 
-/** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
-export interface CronOptions extends OutageOptions, ProgressOptions {
-  /** The cron expression in `node-cron` syntax: `[second] minute hour day month weekday`. */
-  readonly rule: string;
-  /** The IANA time zone in which the rule is evaluated, such as `Europe/Berlin` or `UTC`. */
-  readonly timezone: string;
-  /**
-   * How to read a rule that restricts both the day of the month and the weekday. `both`: a day must match both fields.
-   * `crontab`: either, unless one begins with `*`. Required for such a rule.
-   */
-  readonly dayFields?: 'both' | 'crontab';
+/** Options of `client.cron` with a cron rule. An invalid option is rejected with INVALID_ARGUMENT. */
+export interface CronOptions extends Omit<RuleTiming, 'every'>, OutageOptions, ProgressOptions {
   /**
    * How to catch up on scheduled times that passed while no instance was running. `once` runs the newest, `skip` runs
    * none, and `{ all: n }` runs the last n in order (n is at most 50, and at most `keep`). Default: `once`.
@@ -73,10 +63,11 @@ export interface CronOptions extends OutageOptions, ProgressOptions {
   readonly ttl?: number;
 }
 
-export const CRON_OPTIONS: NamesOf<CronOptions> = {
-  rule: true,
-  timezone: true,
-  dayFields: true,
+/** Options of `client.cron` with a fixed interval: `every` replaces `rule`, `timezone` and `dayFields`. */
+export interface IntervalCronOptions extends IntervalTiming, Omit<CronOptions, keyof Timing> {}
+
+export const CRON_OPTIONS: NamesOf<IntervalCronOptions> = {
+  ...TIMING_OPTIONS,
   missed: true,
   startWithin: true,
   overlap: true,
@@ -93,7 +84,10 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   outageGrace: true,
 };
 
-export type Spec = Required<Omit<CronOptions, 'replace' | LocalOptionName>>;
+/** The stored options other than the timing. */
+export type Policy = Required<Omit<CronOptions, keyof Timing | 'replace' | LocalOptionName>>;
+
+export type Spec = Timing & Policy;
 
 /** The options that apply only to this instance, and are not stored in the spec. */
 type LocalOptionName = 'ttl' | 'stopTimeout' | 'jobTimeout' | 'expectedDuration' | 'progressTimeout' | 'outageGrace';
@@ -105,15 +99,17 @@ export interface LocalOptions {
   readonly expectedMs: number | undefined;
 }
 
-export interface StoredSpec extends Spec, SpecTiming {
+export type StoredSpec = Spec & SpecTiming & TimingChange;
+
+interface TimingChange {
   /**
-   * When the current cron rule was registered. A run that was due at or before this time is skipped, unless `carried`
-   * lists it as still pending from the previous rule.
+   * When the current timing was registered. A run that was due at or before this time is skipped, unless `carried`
+   * lists it as still pending from the previous timing.
    */
   readonly since: number;
   /**
-   * The scheduled times that were still pending when the cron rule changed and that match both the old and the new
-   * rule, in ascending order.
+   * The scheduled times that were still pending when the timing changed and that match both the old and the new
+   * timing, in ascending order.
    */
   readonly carried: readonly number[];
 }
@@ -124,7 +120,6 @@ export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
 const EXPECTED_MS_MAX = 365 * DAY_MS;
 const RETRIES_MAX = 100;
-const RULE_LENGTH_MAX = 1_000;
 
 export function localOptionsFrom(options: Pick<CronOptions, LocalOptionName>): LocalOptions {
   const duration = (name: 'ttl' | 'jobTimeout' | 'expectedDuration', max: number): number | undefined => {
@@ -146,27 +141,20 @@ export function localOptionsFrom(options: Pick<CronOptions, LocalOptionName>): L
 }
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */
-export function specFrom(options: Readonly<Record<string, unknown>> | CronOptions): Spec {
-  checkObject("a schedule needs options such as { rule: '0 3 * * *', timezone: 'UTC' }", options);
-  const { rule, timezone, dayFields = 'both', missed = 'once', overlap = 'forbid' } = options;
-  const { retries = 0, spread = 0, keep = 50, version = 0 } = options;
+export function specFrom(options: CronOptions | IntervalCronOptions): Spec {
+  return { ...timingIn(options), ...policyFrom(options) };
+}
+
+export function policyFrom(options: Readonly<Partial<Record<keyof Policy, unknown>>>): Policy {
+  const { missed = 'once', overlap = 'forbid', retries = 0, spread = 0, keep = 50, version = 0 } = options;
   // A stored spec has null here, because JSON cannot represent Infinity.
   const startWithin = options.startWithin ?? Infinity;
-  if (typeof rule !== 'string' || rule.length > RULE_LENGTH_MAX) {
-    throw invalid(`rule must be a string of at most ${RULE_LENGTH_MAX} characters such as '0 3 * * *'`, rule);
-  }
-  checkTimezone(timezone);
-  if (dayFields !== 'both' && dayFields !== 'crontab')
-    throw invalid("dayFields must be 'both' or 'crontab'", dayFields);
   if (startWithin !== Infinity) checkInteger('startWithin, in milliseconds,', startWithin, START_WITHIN_MS_MIN);
   checkInteger('retries', retries, 0, RETRIES_MAX);
   checkInteger('spread', spread, 0, DAY_MS);
   checkInteger('keep', keep, 1, KEEP_MAX);
   checkInteger('version', version, 0);
   return {
-    rule,
-    timezone,
-    dayFields,
     missed: missedFrom(missed, keep as number),
     startWithin: startWithin as number,
     overlap: overlapFrom(overlap),
@@ -177,8 +165,13 @@ export function specFrom(options: Readonly<Record<string, unknown>> | CronOption
   };
 }
 
-export function specText({ since, carried, ...spec }: StoredSpec): string {
-  return JSON.stringify({ ...spec, since: slotText(since), carried: carried.map(slotText) });
+/**
+ * Encodes a spec that replaces the text `previous`. An interval keeps the rule of that text. An instance that does not
+ * support `every` then goes on with that rule, whereas it would overwrite a spec without a rule as unreadable.
+ */
+export function specText({ since, carried, ...spec }: StoredSpec, previous = ''): string {
+  const { rule, timezone, dayFields } = parseJsonObject(previous);
+  return JSON.stringify({ rule, timezone, dayFields, ...spec, since: slotText(since), carried: carried.map(slotText) });
 }
 
 export function storedSpecFrom(text: string): StoredSpec | undefined {
@@ -186,7 +179,8 @@ export function storedSpecFrom(text: string): StoredSpec | undefined {
   const since = typeof stored['since'] === 'string' ? slotIn(stored['since']) : undefined;
   if (since === undefined) return undefined;
   try {
-    return { ...specFrom(stored), since, carried: slotsFrom(stored['carried']) };
+    const timing = timingIn(stored['every'] === undefined ? stored : { every: stored['every'] });
+    return { ...timing, ...policyFrom(stored), since, carried: slotsFrom(stored['carried']) };
   } catch {
     return undefined;
   }

@@ -1,6 +1,6 @@
 /** Runs cron instances, each with its own wall clock, on a virtual-time cluster, and records their job starts. */
 import { expect } from 'vitest';
-import type { Client, CronJob, CronOptions, CronRun, Schedule } from '../../../../client/index.js';
+import type { Client, CronJob, CronOptions, CronRun, IntervalCronOptions, Schedule } from '../../../../client/index.js';
 import type { TestCluster } from '../../../../testing/index.js';
 import { startCluster } from '../../fixture.js';
 import { advanceExactly, connectCustom, type CustomClientOptions } from '../../fixture-internals.js';
@@ -34,7 +34,7 @@ export class Instances {
 
   async start(
     by: string,
-    options: Partial<CronOptions> = {},
+    options: Partial<CronOptions> | IntervalCronOptions = {},
     job: CronJob = () => undefined,
     custom?: CustomClientOptions,
   ): Promise<Instance> {
@@ -47,7 +47,8 @@ export class Instances {
       this.#runner = client;
       return job(run);
     };
-    const schedule = await client.cron('job', { rule: '* * * * * *', timezone: 'UTC', ...options }, noted);
+    const complete = 'every' in options ? options : { rule: '* * * * * *', timezone: 'UTC', ...options };
+    const schedule = await client.cron('job', complete, noted);
     return { client, schedule, name: by };
   }
 

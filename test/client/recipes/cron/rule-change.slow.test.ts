@@ -1,8 +1,9 @@
 /** Tests rule changes, crontab syntax, and application keys under a schedule's prefix. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { checkSteps, portableRule, ruleSlots } from '../../../../client/recipes/cron/crontab.js';
+import { checkSteps, portableRule } from '../../../../client/recipes/cron/crontab.js';
 import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
 import { specFrom, specText } from '../../../../client/recipes/cron/spec.js';
+import { timingSlots } from '../../../../client/recipes/cron/timing.js';
 import { clusterCron } from '../../../../client/cron-index.js';
 import type { CronOptions } from '../../../../client/index.js';
 import { Instances } from './instances.js';
@@ -52,7 +53,7 @@ describe('crontab compatibility', () => {
   ] as const)(
     'combines day of month and weekday as configured: %s with dayFields %s first runs on %s',
     async (rule, dayFields, day) => {
-      expect(ruleSlots(specFrom({ rule, timezone: 'UTC', dayFields }), await loadParser()).next(0)).toBe(
+      expect(timingSlots(specFrom({ rule, timezone: 'UTC', dayFields }), await loadParser()).next(0)).toBe(
         Date.parse(day),
       );
     },
@@ -120,9 +121,10 @@ describe('crontab compatibility', () => {
     (rule) => expect(() => checkSteps(rule)).not.toThrow(),
   );
 
-  it('rejects @every with examples, and with the limit of a step', async () => {
+  it('rejects @every and an oversized step with a pointer to the option every', async () => {
     const parse = await loadParser();
-    expect(() => portableRule('@every 90m', parse)).toThrow(/every 2 hours.*no single rule runs every 90 minutes/);
+    expect(() => portableRule('@every 90m', parse)).toThrow('use the option every, as in { every: 90 * 60_000 }');
+    expect(() => checkSteps('*/90 * * * *')).toThrow('or use the option every');
   });
 });
 
