@@ -162,6 +162,41 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['previous', 'curr
       expect(new Set(runs.map(({ scheduledAt }) => scheduledAt.getTime())).size).toBe(3);
     });
 
+    it('a schedule changes from a rule to an interval and back while old instances run it', async () => {
+      const [rule, every] = [{ rule: '* * * * * *', timezone: 'UTC' }, 1_100];
+      const { kv } = await open('current');
+      const runs: { readonly by: Client; readonly at: number }[] = [];
+      const join = async (version: Version, timing: typeof rule | { every: number }): Promise<Client> => {
+        const by = await open(version);
+        const schedule = await by.cron('deployed', timing, (run) => runs.push({ by, at: run.scheduledAt.getTime() }));
+        await schedule.registered;
+        return by;
+      };
+      const expectRun = async (client: Client, intervalMs: number): Promise<void> => {
+        const now = Date.now();
+        const next = () => runs.find(({ by, at }) => by === client && at > now);
+        await expect.poll(next, PATIENT).toBeDefined();
+        expect((next()?.at ?? NaN) % intervalMs).toBe(0);
+      };
+
+      const old = await join('previous', rule);
+      const upgraded = await join('current', { every });
+      await expectRun(old, 1_000);
+      const restarted = await join('previous', rule);
+      await Promise.all([old.close(), restarted.close()]);
+      await expectRun(upgraded, every);
+      const rolledBack = await join('previous', rule);
+      await upgraded.close();
+      await expectRun(rolledBack, 1_000);
+      const reverted = await join('current', rule);
+      await rolledBack.close();
+      await expectRun(reverted, 1_000);
+      // Only the first rule, the interval and the last rule were written.
+      expect((await kv.get('cron/deployed/spec'))?.version).toBe(3);
+      expect(new Set(runs.map(({ at }) => at)).size).toBe(runs.length);
+      await reverted.close();
+    });
+
     it('new and mixed groups pass a barrier that an earlier group did not leave', passAbandonedBarrier);
   },
 );

@@ -309,7 +309,7 @@ describe('the NestJS module', () => {
 describe('the NestJS decorator @ClusterCron', () => {
   it('runs each tick in only one of two applications, even if the method is inherited and its provider aliased', async () => {
     class Base {
-      @ClusterCron('tick', EVERY_SECOND)
+      @ClusterCron('tick', { every: 1_000 })
       tick({ scheduledAt }: CronRun): void {
         events.push(`${this.constructor.name} ${scheduledAt.getTime()}`);
       }
