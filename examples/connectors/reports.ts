@@ -1,16 +1,11 @@
-/** Gives each tenant a schedule, whose runs stay on the instance that owns the tenant's item. */
-import { once } from 'node:events';
-import { type Client, type CronRun, workSet } from 'quorate';
+/** Sends each tenant's report at the times that the tenant sets. A timing of `null` removes a deleted tenant's schedule. */
+import type { Client, Job, Timing } from 'quorate';
 import { z } from 'zod';
 
-export function runReports(client: Client, report: (tenant: string, run: CronRun) => unknown): Promise<void> {
-  const reports = workSet(client, 'reports', { prefix: 'report-rules/', value: z.object({ rule: z.string() }) });
-  return reports.run(async ({ key, value, signal }) => {
-    const name = `report/${key}`;
-    const options = { rule: value.rule, timezone: 'UTC', retries: 3, jobTimeout: 600_000 };
-    const schedule = await client.cron(name, options, (run) => report(key, run));
-    if (!signal.aborted) await once(signal, 'abort');
-    await schedule.close();
-    if ((await reports.status(key)) === null) await client.schedules.remove(name);
-  });
+type SetTiming = (tenant: string, timing: Timing | null) => Promise<unknown>;
+
+export function startReports(client: Client, send: (job: Job<string>) => Promise<void>): SetTiming {
+  const reports = client.queue('reports', { value: z.string() });
+  void reports.process(send, { concurrency: 5, jobTimeout: 600_000 });
+  return (tenant, timing) => (timing === null ? reports.unschedule(tenant) : reports.schedule(tenant, timing, tenant));
 }

@@ -52,12 +52,13 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
   }, 600_000);
   afterAll(() => rm(project, { recursive: true }));
 
-  /** Serves one new message for each request. The path `/broken` always fails. */
-  async function serveMessages(): Promise<string> {
+  /** Serves one new message for each request. The paths `/broken` and `/denied` always fail. */
+  async function serveMessages(paths: string[]): Promise<string> {
     const port = await freePort();
     const server = createServer(({ url = '' }, response) => {
       const { pathname, searchParams } = new URL(url, 'http://127.0.0.1');
-      response.statusCode = pathname === '/broken' ? 500 : 200;
+      paths.push(pathname);
+      response.statusCode = { '/broken': 500, '/denied': 401 }[pathname] ?? 200;
       setTimeout(() => response.end(JSON.stringify([searchParams.get('after')])), 100);
     });
     await once(server.listen(port, '127.0.0.1'), 'listening');
@@ -91,7 +92,8 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
       const { length } = await bodiesOf(tenant);
       await expect.poll(async () => (await bodiesOf(tenant)).length).toBeGreaterThan(length + 1);
     };
-    const url = await serveMessages();
+    const paths: string[] = [];
+    const url = await serveMessages(paths);
     await migrate(pool);
     await pool.query("INSERT INTO tenants SELECT unnest(ARRAY['acme', 'globex', 'gone']), $1", [url]);
 
@@ -105,6 +107,13 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
     await expect.poll(states).toEqual(['acme running', 'broken failing', 'globex running', 'new running']);
     expect((await connectors.status('broken'))?.error).toBe('the tenant responded with 500');
     for (const tenant of ['acme', 'globex', 'new']) await expectProgress(tenant);
+
+    await pool.query("INSERT INTO tenants VALUES ('denied', $1), ('retried', $2)", [`${url}/denied`, `${url}/broken`]);
+    await expect.poll(async () => (await connectors.status('retried'))?.failures).toBeGreaterThan(2);
+    expect(paths.filter((path) => path === '/denied')).toHaveLength(1);
+    expect((await connectors.status('denied'))?.error).toBe('wrong password');
+    await pool.query("UPDATE tenants SET url = $1 WHERE id = 'denied'", [url]);
+    await expectProgress('denied');
 
     second.signal('SIGTERM');
     expect(await second.exited).toMatchObject({ code: 0 });

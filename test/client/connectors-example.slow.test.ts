@@ -4,11 +4,10 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { Pool } from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { z } from 'zod';
-import { type Client, connect, workSet } from '../../client/index.js';
+import { type Client, connect } from '../../client/index.js';
 import { createDeferred } from '../../common/deferred.js';
 import { startGateway } from '../../examples/connectors/gateway.js';
-import { runReports } from '../../examples/connectors/reports.js';
+import { startReports } from '../../examples/connectors/reports.js';
 import { runConnectors } from '../../examples/connectors/service.js';
 import { startWebhooks } from '../../examples/connectors/webhooks.js';
 import { startServer } from '../../server/index.js';
@@ -31,12 +30,11 @@ describe('the connectors example', () => {
   });
 
   it('is what the guide shows', () => {
-    const [service, app, , webhooks, gateway, reports] = blocksOf('work-sets', 'connectors');
+    const [service, app, , webhooks, gateway] = blocksOf('work-sets', 'connectors');
     expect(service).toBe(read('service.ts'));
     expect(read('app.ts')).toContain(app);
     expect(read('webhooks.ts')).toContain(webhooks);
     expect(read('gateway.ts')).toContain(gateway);
-    expect(read('reports.ts')).toContain(reports);
   });
 
   it('does not let a former leader overwrite a key with an outdated row', async () => {
@@ -90,64 +88,54 @@ describe('the webhooks of the connectors example', () => {
   });
 });
 
-describe('a schedule for each item', () => {
-  const TENANTS = Array.from({ length: 12 }, (_, index) => `t${index}`);
+describe('the reports of the connectors example', () => {
+  const MINUTE_MS = 60_000;
 
-  async function startReports() {
+  async function startInstances() {
     const cluster = await startCluster({ startsAt: new Date('2030-01-01T00:00:30Z') });
-    const admin = await cluster.connect('admin');
-    const set = workSet(admin, 'reports', { prefix: 'report-rules/', value: z.unknown() });
-    const runs: string[] = [];
-    const join = async (name: string): Promise<Client> => {
+    const sent: string[] = [];
+    const join = async (name: string) => {
       const client = await cluster.connect(name);
-      void runReports(asBuilt(client), (tenant) => runs.push(`${tenant} on ${name}`));
-      return client;
+      const setTiming = startReports(asBuilt(client), async ({ value, scheduledAt }) => {
+        sent.push(`${value} at ${scheduledAt?.toISOString().slice(11, 19)}`);
+      });
+      return { client, setTiming };
     };
-    const setRule = (tenant: string, rule: string) => admin.kv.put(`report-rules/${tenant}`, JSON.stringify({ rule }));
-    const runsOfNextMinute = async (): Promise<string[]> => {
-      await cluster.advance(60_000);
-      return runs.splice(0).sort();
-    };
-    const owners = async () => (await set.list()).map(({ key, owner }) => `${key} on ${owner}`).sort();
-    const clients = { a: await join('a'), b: await join('b') };
-    for (const tenant of TENANTS) await setRule(tenant, '* * * * *');
-    return { cluster, admin, set, clients, join, setRule, runsOfNextMinute, owners };
+    return { cluster, sent, a: await join('a'), b: await join('b') };
   }
 
-  it("runs once for each time on the item's instance, through a join, a shutdown and a crash", async () => {
-    const { cluster, clients, join, runsOfNextMinute, owners } = await startReports();
-    const changes = [
-      [() => undefined, 6],
-      [() => join('c'), 4],
-      [() => cluster.advanceUntil(clients.a.close()), 6],
-      [() => cluster.kill(clients.b), 0],
-    ] as const;
-    for (const [change, shareOfB] of changes) {
-      await change();
-      const runs = await runsOfNextMinute();
-      expect(runs).toEqual(await owners());
-      expect([runs.length, runs.filter((run) => run.endsWith('b')).length]).toEqual([TENANTS.length, shareOfB]);
-    }
+  it('have at most 10 lines, with their imports', () => {
+    expect(read('reports.ts').match(/^.+$/gm)?.length).toBeLessThanOrEqual(10);
   });
 
-  it('catches up a run that was due while the item had no live owner', async () => {
-    const { cluster, clients, runsOfNextMinute } = await startReports();
-    await cluster.advance(27_000);
-    cluster.kill(clients.a);
-    expect(await runsOfNextMinute()).toEqual(TENANTS.map((tenant) => `${tenant} on b`).sort());
+  it("are sent once at each of a tenant's times, also after a crash", async () => {
+    const { cluster, sent, a } = await startInstances();
+    await a.setTiming('acme', { rule: '2 9 * * *', timezone: 'Asia/Tokyo' });
+    await a.setTiming('bolt', { every: 1.5 * MINUTE_MS });
+    await cluster.advance(1.45 * MINUTE_MS);
+    cluster.kill(a.client);
+    await cluster.advance(2 * MINUTE_MS);
+    expect(sent).toEqual(['bolt at 00:01:30', 'acme at 00:02:00', 'bolt at 00:03:00']);
   });
 
-  it('follows a changed rule, reports an invalid one, and is removed with its item', async () => {
-    const { admin, set, setRule, runsOfNextMinute } = await startReports();
-    await runsOfNextMinute();
-    await setRule('t0', '0 3 * * *');
-    await setRule('t1', 'never');
-    await admin.kv.delete('report-rules/t2');
-    const tenants = (await runsOfNextMinute()).map((run) => run.split(' ')[0]);
-    expect(new Set(tenants)).toEqual(new Set(TENANTS.slice(3)));
-    expect(await set.status('t1')).toMatchObject({ state: 'failing', error: expect.stringContaining('never') });
-    const rules = new Map((await admin.schedules.list()).map(({ name, rule }) => [name, rule]));
-    expect([rules.get('report/t0'), rules.has('report/t2')]).toEqual(['0 3 * * *', false]);
+  it('keep their schedule if a tenant sets an invalid rule', async () => {
+    const { cluster, sent, a, b } = await startInstances();
+    await a.setTiming('acme', { rule: '* * * * *', timezone: 'UTC' });
+    await expect(b.setTiming('acme', { rule: '0 25 * * *', timezone: 'UTC' })).rejects.toThrow('0 25 * * *');
+    await cluster.advance(2 * MINUTE_MS);
+    expect(sent).toEqual(['acme at 00:01:00', 'acme at 00:02:00']);
+  });
+
+  it('leave no key of a deleted tenant', async () => {
+    const { cluster, sent, a, b } = await startInstances();
+    await a.setTiming('acme', { every: MINUTE_MS });
+    await cluster.advance(MINUTE_MS);
+    const keysOfTenant = async () =>
+      (await a.client.kv.list({ prefix: '' })).entries.filter(({ key }) => key.includes('acme'));
+    expect(await keysOfTenant()).toHaveLength(1);
+    await b.setTiming('acme', null);
+    await cluster.advance(2 * MINUTE_MS);
+    expect([sent, await keysOfTenant()]).toEqual([['acme at 00:01:00'], []]);
   });
 });
 
