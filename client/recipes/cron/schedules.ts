@@ -16,7 +16,7 @@ import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
 import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions, localOptionsFrom, policyFrom } from './spec.js';
-import { newTiming } from './timing.js';
+import { newTiming, type Timing } from './timing.js';
 import { checkTimezone, checkUnambiguous } from './zone.js';
 
 /** One entry in the history of a schedule. */
@@ -181,11 +181,12 @@ export class Schedules {
     checkName(name);
     checkOptions('client.cron', options, CRON_OPTIONS);
     checkObject("a schedule needs options such as { rule: '0 3 * * *', timezone: 'UTC' }", options);
+    const { rule, timezone, dayFields, every }: Timing = options;
     const policy = policyFrom(options);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
     const local = localOptionsFrom(options);
     const parse = await loadParser();
-    const spec = { ...newTiming(options, parse), ...policy };
+    const spec = { ...newTiming({ rule, timezone, dayFields, every }, parse), ...policy };
     if (options.replace === true) void this.#open.get(name)?.close({ timeout: Infinity });
     const args = { deps: this.#deps, name, spec, parse, job, local, executing: this.#executing };
     return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));

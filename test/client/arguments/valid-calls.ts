@@ -54,7 +54,10 @@ const WORKER = { ...LIFETIME, ...unset('signal stopTimeout') };
 const TYPED = { value, codec: undefined };
 const JOB = { ...CALL, ...unset('id group delay rerun') };
 const DAILY = { rule: '0 3 * * *', timezone: 'UTC' };
-const CRON = { ...DAILY, ...unset('dayFields missed startWithin overlap retries spread keep version stopTimeout ttl') };
+const CRON = {
+  ...DAILY,
+  ...unset('every dayFields missed startWithin overlap retries spread keep version stopTimeout ttl'),
+};
 const ADMIN = { ...CALL, endpoint: undefined };
 const CONNECT = { ...unset('tls auth proxy timeout'), logger: whole(silentLogger) };
 const RANGE = { start: 'a', end: 'b' };

@@ -76,6 +76,16 @@ it.each([
   expect(await client.kv.count({ prefix: 'cron/' })).toBe(0);
 });
 
+it('reads its options during the call, so that a program can reuse the object', async () => {
+  const client = await all.cluster.connect('client');
+  const options = { rule: '0 3 * * *', timezone: 'UTC' };
+  const starting = client.cron('job', options, () => {});
+  options.rule = '0 4 * * *';
+  await starting;
+  await all.until(1);
+  expect(await client.schedules.list()).toMatchObject([{ rule: '0 3 * * *' }]);
+});
+
 it('lets a program extend CronOptions and read its rule as a string', () => {
   interface Named extends CronOptions {
     readonly name: string;
