@@ -8,16 +8,15 @@ import type { Worker } from '../workers/worker.js';
 import type { Assignment } from '../workers/assignment.js';
 import type { ItemSource } from './engine/item-source.js';
 import { type ItemSettings, tooLargeText } from './item-settings.js';
+import { OldestKeys } from './oldest-keys.js';
 
 /** The minimum time between two reads of a prefix that exceeds its limits. */
 const RELOAD_MS = 30_000;
 
 type Start = (kv: KeyValue, id: string, assignment: Assignment) => Promise<() => unknown>;
 
-/** Beyond the limits, it ignores new keys and growing values, but follows all other changes. */
+/** Beyond the limits, the oldest keys are the items. */
 export class KeySource implements ItemSource, RangeCopy {
-  /** By item ID. */
-  readonly keys = new Map<string, KeyValue>();
   isKnown = false;
   problem: string | undefined;
   readonly #worker: Worker;
@@ -25,10 +24,9 @@ export class KeySource implements ItemSource, RangeCopy {
   readonly #start: Start;
   readonly #onChange: (id: string) => void;
   readonly #reload: () => void;
-  #bytes = 0;
-  /** While a snapshot arrives: the known items that it has not contained yet. */
-  #unseen = new Set<string>();
-  #hasIgnored = false;
+  #items: OldestKeys;
+  /** The snapshot that is arriving. It replaces `#items` when it is complete. */
+  #snapshot: OldestKeys;
   #isReloadDue = false;
 
   constructor(
@@ -42,7 +40,14 @@ export class KeySource implements ItemSource, RangeCopy {
     this.#settings = settings;
     this.#start = start;
     this.#onChange = onChange;
+    this.#items = new OldestKeys(settings);
+    this.#snapshot = new OldestKeys(settings);
     this.#reload = worker.keepCurrent({ prefix: settings.prefix }, this, onBatch);
+  }
+
+  /** By item ID. */
+  get keys(): ReadonlyMap<string, KeyValue> {
+    return this.#items.keys;
   }
 
   has(id: string): boolean {
@@ -59,64 +64,57 @@ export class KeySource implements ItemSource, RangeCopy {
     switch (batch.kind) {
       case 'resync':
         this.isKnown = false;
-        this.#hasIgnored = false;
-        this.#unseen = new Set(this.keys.keys());
+        this.#snapshot = new OldestKeys(this.#settings);
         return;
       case 'initial':
-        for (const kv of batch.entries) this.#put(kv);
+        for (const kv of batch.entries) this.#snapshot.put(this.#idOf(kv.keyBytes), kv);
         return;
       case 'synced':
-        for (const id of this.#unseen) this.#delete(id);
-        this.#unseen.clear();
-        this.isKnown = true;
-        if (!this.#hasIgnored) this.problem = undefined;
-        return;
+        this.#adoptSnapshot();
+        break;
       case 'events':
         for (const event of batch.events) {
           if (event.kind === 'put') this.#put(event.kv);
           else this.#delete(this.#idOf(event.keyBytes));
         }
-        // A shorter value can also make room, and an ignored key may have been deleted.
-        if (this.#hasIgnored) this.#reloadLater();
     }
+    this.#reportExcess();
+    if (this.#items.isOutdated) this.#reloadLater();
   }
 
   #idOf(key: Uint8Array): string {
     return itemId(key.subarray(this.#settings.prefixBytes));
   }
 
+  #adoptSnapshot(): void {
+    const before = this.keys;
+    this.#items = this.#snapshot;
+    for (const [id, kv] of this.keys) if (!isSameItem(before.get(id), kv)) this.#onChange(id);
+    for (const id of before.keys()) if (!this.has(id)) this.#onChange(id);
+    this.isKnown = true;
+  }
+
   #put(kv: KeyValue): void {
-    const { maxKeys, maxBytes } = this.#settings;
     const id = this.#idOf(kv.keyBytes);
     const before = this.keys.get(id);
-    const count = this.keys.size + Number(before === undefined);
-    const bytes = this.#bytes + sizeOf(kv) - sizeOf(before);
-    this.#unseen.delete(id);
-    if (count > maxKeys || bytes > maxBytes) return this.#ignore(count, bytes);
-    this.#bytes = bytes;
-    this.keys.set(id, kv);
-    const isEqual = before?.createRevision === kv.createRevision && Buffer.compare(before.value, kv.value) === 0;
-    if (!isEqual) this.#onChange(id);
+    for (const forgotten of this.#items.put(id, kv)) this.#onChange(forgotten);
+    if (this.has(id) && !isSameItem(before, kv)) this.#onChange(id);
   }
 
   #delete(id: string): void {
-    const before = this.keys.get(id);
-    if (before === undefined) return;
-    this.#bytes -= sizeOf(before);
-    this.keys.delete(id);
-    this.#onChange(id);
-    if (this.#hasIgnored) this.#reloadLater();
+    if (this.#items.delete(id)) this.#onChange(id);
   }
 
-  #ignore(count: number, bytes: number): void {
+  #reportExcess(): void {
     const { deps, name } = this.#worker;
-    this.#hasIgnored = true;
-    if (this.problem !== undefined) return;
-    this.problem = tooLargeText(this.#settings, count, bytes);
-    deps.logger.error(`${name} starts no further items: ${this.problem}`);
+    const { excess } = this.#items;
+    if (excess === undefined) this.problem = undefined;
+    else if (this.problem === undefined) {
+      this.problem = tooLargeText(this.#settings, excess.count, excess.bytes);
+      deps.logger.error(`${name} starts no further items: ${this.problem}`);
+    }
   }
 
-  /** Only a new snapshot has the ignored keys. */
   #reloadLater(): void {
     if (this.#isReloadDue) return;
     const { deps, signal } = this.#worker;
@@ -129,6 +127,6 @@ export class KeySource implements ItemSource, RangeCopy {
   }
 }
 
-function sizeOf(kv: KeyValue | undefined): number {
-  return kv === undefined ? 0 : kv.keyBytes.length + kv.value.length;
+function isSameItem(before: KeyValue | undefined, kv: KeyValue): boolean {
+  return before?.createRevision === kv.createRevision && Buffer.compare(before.value, kv.value) === 0;
 }

@@ -35,7 +35,7 @@ export interface WorkSetOptions<Value> {
   readonly rebalanceDelay?: number;
   /** How many milliseconds a handover or restart waits for the callback to return. Default: 10,000. */
   readonly stopTimeout?: number;
-  /** The most items. Beyond it, the running items continue, and new ones do not start. Default: 100,000. */
+  /** The most items. Beyond it, the oldest keys run, and the newest ones wait. Default: 100,000. */
   readonly maxKeys?: number;
   /** The most bytes of the items' keys and values, with the same effect. Default: 64 MiB. */
   readonly maxBytes?: number;
