@@ -2,15 +2,21 @@
 import type { LeaseId } from '../../../core/ids.js';
 import { BATCH_OPS } from '../../workers/worker.js';
 import { earlyLimits, isMissingWorkers } from './expected-workers.js';
-import type { FreeItems } from './free-items.js';
+import type { FreeItems, Origin } from './free-items.js';
 import type { SetSpec } from './item-source.js';
 import { Pins } from './pins.js';
 import { Placement } from './placement.js';
 import type { SetBoard } from './set-board.js';
 import { type Seats, sharesOf, sliceOf } from './shares.js';
 
-/** How long a free item waits for the worker that the plan names, before any worker takes it. The plan's worker may be dead. */
-const OVERDUE_MS = { urgent: 2_000, afterDelay: 5_000 } as const;
+/**
+ * How long a free item waits for the worker that the plan names, before any worker takes it. The plan's worker may be dead.
+ * Taking back a `released` item undoes a handover, and the item must move again later. It therefore waits for the default TTL,
+ * after which a dead worker has left the plan. A `left` item also waits for `rebalanceDelay`.
+ */
+const OVERDUE_MS = { failing: 2_000, added: 2_000, released: 10_000, left: 5_000 } as const;
+/** No item is overdue until the workers have been inactive for this long. They may still be claiming a backlog. */
+const INACTIVE_MS = 2_000;
 /** How often a worker checks for such items. */
 const CHECK_MS = 1_000;
 
@@ -106,7 +112,7 @@ export class Balancer {
     const placement = new Placement(board);
     const claims: string[] = [];
     let placed = 0;
-    for (const id of board.freeFailing.sorted) {
+    for (const id of board.freeFailing.sorted()) {
       const worker = placement.place(id, board.entry(id).failure);
       if (worker !== undefined) placed += 1;
       if (worker === this.#self && this.#canRun(id)) claims.push(id);
@@ -155,8 +161,12 @@ export class Balancer {
 
   #claimsFrom(items: FreeItems, seats: Seats<LeaseId>, targetOf: (worker: LeaseId) => number): readonly string[] {
     const { start, length } = sliceOf(this.#self, seats, targetOf);
-    if (length === 0) return [];
-    return items.sorted.slice(start, start + Math.min(length, BATCH_OPS)).filter(this.#canRun);
+    const ids: string[] = [];
+    for (const id of items.sorted(start)) {
+      if (ids.length >= Math.min(length, BATCH_OPS)) break;
+      ids.push(id);
+    }
+    return ids.filter(this.#canRun);
   }
 
   #keptCount(seats: Seats<LeaseId>): number {
@@ -175,12 +185,12 @@ export class Balancer {
 
   /** Returns the free items that have waited too long for the worker that the plan names. */
   #overdueClaims(now: number): readonly string[] {
-    const { freeFailing, fresh, free, activeAt } = this.#board;
+    const { freeFailing, free, activeAt } = this.#board;
     const { policy, rebalanceDelay } = this.#spec;
-    const urgentAt = now - OVERDUE_MS.urgent;
-    if (activeAt > urgentAt) return [];
-    const delayed = policy.waitsForPlan ? [] : free.freeSince(now - OVERDUE_MS.afterDelay - rebalanceDelay);
-    return this.#firstBatch(freeFailing.freeSince(urgentAt), fresh.freeSince(urgentAt), delayed);
+    if (now - activeAt < INACTIVE_MS) return [];
+    const waitMsOf = (origin: Origin): number => OVERDUE_MS[origin] + (origin === 'left' ? rebalanceDelay : 0);
+    const failing = freeFailing.overdue(now, () => OVERDUE_MS.failing);
+    return this.#firstBatch(failing, policy.waitsForPlan ? [] : free.overdue(now, waitMsOf));
   }
 
   /** Returns as many items as one transaction can claim. */

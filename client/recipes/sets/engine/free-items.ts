@@ -1,55 +1,66 @@
+import { SortedList } from '../../../lib/sorted-list.js';
+
+/**
+ * Why an item has no owner.
+ * - `added`: its key is new.
+ * - `released`: a running worker has given it up, as in a handover.
+ * - `left`: its worker has left, or it was free when this worker joined.
+ */
+export type Origin = 'added' | 'released' | 'left';
+const ORIGINS: readonly Origin[] = ['added', 'released', 'left'];
+
 /** A sorted set of items without an owner. */
 export class FreeItems {
-  readonly #compare: (a: string, b: string) => number;
   /** When each item became free, oldest first. */
-  readonly #since = new Map<string, number>();
-  readonly #sorted: string[] = [];
+  readonly #since: Readonly<Record<Origin, Map<string, number>>> = {
+    added: new Map(),
+    released: new Map(),
+    left: new Map(),
+  };
+  readonly #sorted: SortedList<string>;
 
   constructor(compare: (a: string, b: string) => number) {
-    this.#compare = compare;
+    this.#sorted = new SortedList(compare);
   }
 
   get size(): number {
-    return this.#since.size;
+    const { added, released, left } = this.#since;
+    return added.size + released.size + left.size;
   }
 
-  get sorted(): readonly string[] {
-    return this.#sorted;
+  /** Yields the items in order, without the first `skipped` ones. */
+  sorted(skipped = 0): Iterable<string> {
+    return this.#sorted.values(skipped);
   }
 
-  /** Adds or removes an item. An item that stays free keeps its time. */
-  set(id: string, isFree: boolean, now: number): void {
-    if (isFree === this.#since.has(id)) return;
-    if (isFree) {
-      this.#since.set(id, now);
-      this.#sorted.splice(this.#positionOf(id), 0, id);
-    } else {
-      this.#since.delete(id);
-      this.#sorted.splice(this.#positionOf(id), 1);
-    }
+  /** Adds an item. An item that is free already keeps its origin and its time. */
+  add(id: string, origin: Origin, now: number): void {
+    if (this.#sinceOf(id) !== undefined) return;
+    this.#since[origin].set(id, now);
+    this.#sorted.add(id);
+  }
+
+  delete(id: string): void {
+    if (ORIGINS.some((origin) => this.#since[origin].delete(id))) this.#sorted.delete(id);
   }
 
   isFreeSince(id: string, time: number): boolean {
-    return (this.#since.get(id) ?? Infinity) <= time;
+    return (this.#sinceOf(id) ?? Infinity) <= time;
   }
 
-  /** Yields the items that have been free since `time` or longer. */
-  *freeSince(time: number): Generator<string, void, undefined> {
-    for (const [id, since] of this.#since) {
-      if (since > time) return;
-      yield id;
+  /** Yields the items that have been free for as long as `waitMsOf` returns for their origin, or longer. */
+  *overdue(now: number, waitMsOf: (origin: Origin) => number): Generator<string, void, undefined> {
+    for (const origin of ORIGINS) {
+      const time = now - waitMsOf(origin);
+      for (const [id, since] of this.#since[origin]) {
+        if (since > time) break;
+        yield id;
+      }
     }
   }
 
-  /** Returns the number of items that precede `id`. */
-  #positionOf(id: string): number {
-    let low = 0;
-    let high = this.#sorted.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#compare(this.#sorted[middle] as string, id) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+  #sinceOf(id: string): number | undefined {
+    const { added, released, left } = this.#since;
+    return added.get(id) ?? released.get(id) ?? left.get(id);
   }
 }

@@ -11,7 +11,7 @@ import {
 import type { LeaseId } from '../../../core/ids.js';
 import type { KeyValue } from '../../../wire/key-value.js';
 import type { Workers } from './expected-workers.js';
-import { FreeItems } from './free-items.js';
+import { FreeItems, type Origin } from './free-items.js';
 import type { ItemSource, SetSpec } from './item-source.js';
 import { failureKey, ownerKey } from './set-keys.js';
 
@@ -30,8 +30,8 @@ export interface Entry {
   readonly failure: StoredFailure | undefined;
   /** Whether the item has a failure, or hangs on a worker. It then counts in no share. */
   readonly isFailing: boolean;
-  /** False if the item has waited since its worker left, or since this worker joined. */
-  readonly isFresh: boolean;
+  /** Why the item is free, or was free last. */
+  readonly origin: Origin;
 }
 
 export interface Load {
@@ -43,7 +43,7 @@ export interface Load {
 const ORPHAN_MS = 5_000;
 /** An item that gets an owner after this long is part of a backlog. */
 const BACKLOG_MS = 1_000;
-const NO_ENTRY: Entry = { exists: false, owner: undefined, failure: undefined, isFailing: false, isFresh: false };
+const NO_ENTRY: Entry = { exists: false, owner: undefined, failure: undefined, isFailing: false, origin: 'left' };
 const NO_LOAD: Readonly<Load> = { healthy: 0, failing: 0 };
 
 export class SetBoard {
@@ -165,7 +165,7 @@ export class SetBoard {
   }
 
   #readItem(id: string, keys: ReadonlyMap<string, KeyValue>, exists: boolean, now: number): Entry {
-    const { prefix, policy } = this.#spec;
+    const { prefix } = this.#spec;
     const before = this.entry(id);
     const owner = keys.get(ownerKey(prefix, id));
     const failure = this.#readFailure(id, keys, exists, now);
@@ -173,12 +173,13 @@ export class SetBoard {
     else if (!this.#orphans.has(id)) this.#orphans.set(id, now + ORPHAN_MS);
     const hasWaited = [this.free, this.freeFailing].some((items) => items.isFreeSince(id, now - BACKLOG_MS));
     if (owner !== undefined && hasWaited) this.activeAt = now;
-    const isFresh =
-      before.owner === undefined
-        ? before.isFresh || (this.#isLoaded && !before.exists)
-        : this.#isWorker(before.owner.lease);
     const isFailing = failure !== undefined || this.#hung.has(id);
-    return { exists, owner, failure, isFailing, isFresh: isFresh && !policy.waitsForPlan };
+    return { exists, owner, failure, isFailing, origin: this.#originAfter(before) };
+  }
+
+  #originAfter({ exists, owner, origin }: Entry): Origin {
+    if (owner !== undefined) return this.#isWorker(owner.lease) ? 'released' : 'left';
+    return this.#isLoaded && !exists ? 'added' : origin;
   }
 
   #readFailure(
@@ -205,15 +206,18 @@ export class SetBoard {
   }
 
   #replace(id: string, entry: Entry, now: number): void {
-    const { exists, owner, failure, isFailing, isFresh } = entry;
+    const { exists, owner, failure, isFailing, origin } = entry;
     this.#count(this.entry(id), -1);
     this.#count(entry, 1);
     if (exists || owner !== undefined || failure !== undefined) this.#entries.set(id, entry);
     else this.#entries.delete(id);
     const isFree = exists && owner === undefined;
-    this.free.set(id, isFree && !isFailing, now);
-    this.fresh.set(id, isFree && !isFailing && isFresh, now);
-    this.freeFailing.set(id, isFree && isFailing, now);
+    const isFresh = origin !== 'left' && !this.#spec.policy.waitsForPlan;
+    const place = (items: FreeItems, belongs: boolean): void =>
+      belongs ? items.add(id, origin, now) : items.delete(id);
+    place(this.free, isFree && !isFailing);
+    place(this.fresh, isFree && !isFailing && isFresh);
+    place(this.freeFailing, isFree && isFailing);
   }
 
   #count({ exists, owner, isFailing }: Entry, by: 1 | -1): void {
