@@ -9,8 +9,10 @@ export function isName(name: unknown): name is string {
 
 /** Returns the fields of a stored JSON object, or none if `text` is something else. */
 export function parseJsonObject(text: string | undefined): Readonly<Record<string, unknown>> {
+  // Readers pass an empty text for each absent key, and an exception for each would dominate their CPU time.
+  if (text === undefined || text === '') return {};
   try {
-    return Object(JSON.parse(text ?? '{}')) as Record<string, unknown>;
+    return Object(JSON.parse(text)) as Record<string, unknown>;
   } catch {
     return {};
   }
