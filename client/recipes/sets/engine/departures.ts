@@ -46,6 +46,8 @@ export class Departures {
   readonly #prefix: string;
   /** The first and last lease of each owner key since `after`. A returning worker can reclaim an item of its successor. */
   readonly #formerOwners: Map<string, { first?: LeaseId | undefined; last?: LeaseId | undefined }>;
+  /** The free item that has last kept the reservation. */
+  #awaitedKey: string | undefined;
   readonly #departed = new Set<unknown>();
   readonly #watch: Watch;
   #revision: number;
@@ -60,15 +62,23 @@ export class Departures {
 
   /** Returns whether `copy` has free items, and only stopped workers have owned them. */
   endsReservation(copy: RangeMirror): boolean {
-    const isBehind = [...copy.keys.values()].some(({ modRevision }) => modRevision > this.#revision);
-    const freeItems = [...this.#formerOwners].filter(([key]) => !copy.keys.has(key));
-    // An item without a known owner adds undefined, which is never among the departed leases.
-    const leases = freeItems.flatMap(([, { first, last }]) => [first, last]);
-    return !isBehind && leases.length > 0 && leases.every((lease) => this.#departed.has(lease));
+    if (this.#departed.size === 0) return false;
+    if (this.#awaitedKey !== undefined && this.#isAwaited(this.#awaitedKey, copy)) return false;
+    const freeKeys = [...this.#formerOwners.keys()].filter((key) => !copy.keys.has(key));
+    // A returning worker reclaims its items in this order, so the last one saves the most scans.
+    this.#awaitedKey = freeKeys.findLast((key) => this.#isAwaited(key, copy));
+    if (freeKeys.length === 0 || this.#awaitedKey !== undefined) return false;
+    return [...copy.keys.values()].every(({ modRevision }) => modRevision <= this.#revision);
   }
 
   close(): void {
     this.#watch.close();
+  }
+
+  /** Returns whether an item is free, and a former owner is unknown or has not stopped. */
+  #isAwaited(key: string, copy: RangeMirror): boolean {
+    const { first, last } = this.#formerOwners.get(key) ?? {};
+    return !copy.keys.has(key) && !(this.#departed.has(first) && this.#departed.has(last));
   }
 
   async #read(onChange: () => void): Promise<void> {

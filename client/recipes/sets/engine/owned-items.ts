@@ -19,9 +19,11 @@ export class OwnedItems {
   readonly #board: SetBoard;
   /** The runs whose function has been signaled to return, or has ended without its key being released yet. */
   readonly #leaving = new Set<ItemRun>();
+  /** The healthy runs among `#leaving` that go to another worker. */
+  readonly #moving = new Set<ItemRun>();
   /** The runs among `#leaving` that start again on this worker. */
   readonly #restarting = new WeakSet<ItemRun>();
-  readonly #ended = new Set<ItemRun>();
+  readonly #ended = { toRelease: new Set<ItemRun>(), toRestart: new Set<ItemRun>() };
   /** The items whose stored failure may differ from what this worker knows. */
   readonly #unstored = new Set<string>();
 
@@ -33,7 +35,7 @@ export class OwnedItems {
       isWorker: (lease) => board.workers.has(lease),
       onChange: (id) => {
         const run = this.runs.get(id);
-        if (run?.assignment.isEnded === true) for (const set of [this.#leaving, this.#ended]) set.add(run);
+        if (run?.assignment.isEnded === true) this.#leave(run);
         this.#unstored.add(id);
         onChange();
       },
@@ -47,9 +49,10 @@ export class OwnedItems {
     const known = this.runs.get(id);
     if (known !== undefined && known.assignment.token !== owner?.modRevision) {
       known.end(`the ${spec.noun} was released`);
-      for (const set of [this.#leaving, this.#ended]) set.delete(known);
+      this.#leaving.delete(known);
       this.runs.delete(id);
     }
+    if (known !== undefined) this.#classify(known);
     const isMine = owner !== undefined && owner.lease === worker.lease.id;
     if (isMine || failure?.lease === worker.lease.id) this.#unstored.add(id);
     if (!isMine || this.runs.has(id)) return false;
@@ -75,13 +78,13 @@ export class OwnedItems {
     const board = this.#board;
     const { worker, spec } = this.#host;
     const counts = ({ id }: ItemRun): boolean => board.entry(id).exists && !board.entry(id).isFailing;
-    const staysOrMoves = [...this.#leaving].filter((run) => counts(run) && !this.#restarting.has(run));
-    const surplus = board.loadOf(worker.lease.id).healthy - staysOrMoves.length - keep;
+    const surplus = board.loadOf(worker.lease.id).healthy - this.#moving.size - keep;
     if (surplus <= 0) return;
     const isStaying = (run: ItemRun): boolean => !this.#leaving.has(run) || this.#restarting.has(run);
     const staying = [...this.runs.values()].filter((run) => counts(run) && isStaying(run) && !isPinned(run.id));
     for (const run of staying.slice(-surplus)) {
-      if (!this.#restarting.delete(run)) this.#handOver(run, `the ${spec.noun} is moving to another worker`);
+      if (this.#restarting.delete(run)) this.#classify(run);
+      else this.#handOver(run, `the ${spec.noun} is moving to another worker`);
     }
   }
 
@@ -125,10 +128,9 @@ export class OwnedItems {
    */
   ended(isRestart: boolean, awaitsFailures: boolean): readonly ItemRun[] {
     const runs: ItemRun[] = [];
-    for (const run of this.#ended) {
+    for (const run of isRestart ? this.#ended.toRestart : this.#ended.toRelease) {
       if (awaitsFailures && this.#unstored.has(run.id)) continue;
-      const restarts = this.#restarting.has(run) && this.#board.entry(run.id).exists;
-      if (restarts === isRestart && runs.push(run) === BATCH_OPS) break;
+      if (runs.push(run) === BATCH_OPS) break;
     }
     return runs;
   }
@@ -157,10 +159,27 @@ export class OwnedItems {
     return worker.stopTimeout ?? POLICIES[spec.noun].stopTimeout;
   }
 
+  #leave(run: ItemRun): void {
+    this.#leaving.add(run);
+    this.#classify(run);
+  }
+
+  /** Updates `#moving` and `#ended` after a change of a run or its entry, so that no step visits all leaving runs. */
+  #classify(run: ItemRun): void {
+    const { exists, isFailing } = this.#board.entry(run.id);
+    const isLeaving = this.#leaving.has(run);
+    const isEnded = isLeaving && run.assignment.isEnded;
+    const restarts = exists && this.#restarting.has(run);
+    const place = (runs: Set<ItemRun>, belongs: boolean): unknown => (belongs ? runs.add(run) : runs.delete(run));
+    place(this.#moving, isLeaving && !restarts && exists && !isFailing);
+    place(this.#ended.toRestart, isEnded && restarts);
+    place(this.#ended.toRelease, isEnded && !restarts);
+  }
+
   #handOver(run: ItemRun, reason: string): void {
     const { worker, spec } = this.#host;
     const { deps, signal } = worker;
-    this.#leaving.add(run);
+    this.#leave(run);
     run.assignment.windDown(reason);
     void waitAtMost(deps.clock, this.#stopTimeout, run.running, signal).then(() => {
       // A stopping worker waits for all its functions itself.

@@ -8,7 +8,7 @@ import { del, put } from '../../../api/txn.js';
 import { ChangeSignal } from '../../../calls/change-signal.js';
 import { invalidArgument } from '../../../core/quorate-error.js';
 import { RangeMirror } from '../../runtime/range-mirror.js';
-import { BATCH_OPS, lost, runWorker, type WorkDeps, type Worker, type WorkerOptions } from '../../workers/worker.js';
+import { lost, runWorker, type WorkDeps, type Worker, type WorkerOptions } from '../../workers/worker.js';
 import { Balancer } from './balancer.js';
 import { Blame } from './blame.js';
 import { Departures } from './departures.js';
@@ -115,7 +115,7 @@ class SetWorker {
   /** Starts and ends items as their keys have changed. */
   #follow(source: ItemSource, owned: OwnedItems): void {
     const board = this.#board;
-    const { spec, blame, hung } = this.#call;
+    const { spec, blame, hung, history } = this.#call;
     const { lease, deps } = this.#worker;
     const now = deps.clock.now();
     for (const id of this.#changedValues) board.itemChanged(id);
@@ -126,6 +126,7 @@ class SetWorker {
     for (const id of changed) {
       blame.observe(id, board.entry(id));
       this.#balancer.follow(id, owned.follow(id), now);
+      history.follow(id, board.entry(id));
     }
     const { workers, total } = board;
     const evenShare = Math.floor((total.healthy + total.failing) / workers.size);
@@ -196,8 +197,8 @@ class SetWorker {
   async #recover(source: ItemSource, reservedMs: number): Promise<Wait> {
     const board = this.#board;
     const { spec, history } = this.#call;
-    const ids = history.reclaimable(board).filter((id) => this.#canRun(id));
-    if (ids.length > 0) return void (await this.#writer.claim(ids.slice(0, BATCH_OPS)));
+    const ids = history.nextReclaims((id) => this.#canRun(id));
+    if (ids.length > 0) return void (await this.#writer.claim(ids));
     history.revokeLostLeases();
     if (reservedMs > 0 && history.awaitsOthers(this.#worker.lease.id, board.workers)) {
       // The items of a stopped worker wait for its replacement.

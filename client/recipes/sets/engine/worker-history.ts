@@ -8,10 +8,10 @@
 import type { Lease } from '../../../api/lease.js';
 import type { LeaseId } from '../../../core/ids.js';
 import { onAbort } from '../../../lib/on-abort.js';
-import type { Worker } from '../../workers/worker.js';
+import { BATCH_OPS, type Worker } from '../../workers/worker.js';
 import { announceDeparture } from './departures.js';
 import type { Workers } from './expected-workers.js';
-import type { SetBoard } from './set-board.js';
+import type { Entry } from './set-board.js';
 
 /** Beyond this many lost leases, the oldest is left to expire. */
 const LOST_LEASES_MAX = 4;
@@ -31,6 +31,8 @@ export class WorkerHistory {
   /** The worker's latest leases, including revoked ones. */
   #leases: readonly LeaseId[] = [];
   #forgetStop: (() => void) | undefined;
+  /** The items of `owned` that are free or on a lost lease. */
+  readonly #reclaimable = new Set<string>();
 
   /** The lost leases that may still have keys. */
   get lostLeases(): readonly LeaseId[] {
@@ -39,6 +41,7 @@ export class WorkerHistory {
 
   /** Notifies the other workers if this one stops between the end of this period and the next `endRecovery`. */
   recoverAfter(worker: Worker, prefix: string): void {
+    this.#reclaimable.clear();
     this.#leases = [...this.#leases.slice(-LOST_LEASES_MAX), worker.lease.id];
     onAbort(worker.signal, () => {
       if (worker.stopSignal.aborted || this.owned.size === 0) return;
@@ -60,13 +63,18 @@ export class WorkerHistory {
     this.#lostLeases = [];
   }
 
-  /** Returns the former items that are free or on a lost lease. */
-  reclaimable(board: SetBoard): readonly string[] {
-    const { lostLeases } = this;
-    return [...this.owned.keys()].filter((id) => {
-      const { exists, owner } = board.entry(id);
-      return exists && (owner === undefined || lostLeases.some((lease) => lease === owner.lease));
-    });
+  /** Follows a change of an item on the board. The board of a new lease starts with a change of every item. */
+  follow(id: string, { exists, owner }: Entry): void {
+    const isAvailable = exists && (owner === undefined || this.#lostLeases.some((lease) => lease.id === owner.lease));
+    if (isAvailable && this.owned.has(id)) this.#reclaimable.add(id);
+    else this.#reclaimable.delete(id);
+  }
+
+  /** Returns as many former items as one transaction can claim. */
+  nextReclaims(canRun: (id: string) => boolean): readonly string[] {
+    const ids: string[] = [];
+    for (const id of this.#reclaimable) if (canRun(id) && ids.push(id) === BATCH_OPS) break;
+    return ids;
   }
 
   /** Returns whether `self` is the oldest worker, and another worker has yet to return or to claim its items. */
