@@ -74,6 +74,21 @@ describe('quoratectl', () => {
     expect(JSON.parse((await ctl(`${group} ls ${name} -o json`)).output)).toMatchObject([{ fullName }]);
   });
 
+  it('cron run --every runs the command at a multiple of the interval', async () => {
+    const command = start('cron run interval --every 1500ms', 'echo $QUORATE_SCHEDULED_AT');
+    await expect.poll(() => command.output).toContain('\n');
+    expect(Date.parse(command.output.split('\n')[0] ?? '') % 1_500).toBe(0);
+  });
+
+  it.each([
+    ['--every 90m --timezone UTC', 'or only --every'],
+    ['--every 90m --rule @daily --timezone UTC', 'or only --every'],
+    ['--rule @daily', 'or only --every'],
+    ['--every 500ms', '--every must'],
+  ])('cron run refuses %s', async (flags, text) => {
+    expect(await ctl(`cron run refused ${flags} -- true`)).toMatchObject({ errors: expect.stringContaining(text) });
+  });
+
   it('cron run warns of a full name', async () => {
     const command = start('cron run shop/cron/a --rule @yearly --timezone UTC');
     await expect.poll(() => command.errors).toContain('pass a --namespace shop/');
