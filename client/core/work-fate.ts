@@ -22,6 +22,8 @@ export type Cause = 'loss' | 'stop' | 'afterStop' | 'outage' | 'pause' | 'report
 export type ErrorFate = 'interrupted' | 'excused' | 'failed';
 
 const EXCUSES_MAX = 10;
+/** A partition has no value whose change could end an endless wait. */
+const PARTITION_WAIT_MS = 3_600_000;
 
 /** A cause that a row lacks is a failure. */
 const FATES: { readonly [Kind in WorkKind]: { readonly [Key in Cause]?: ErrorFate } } = {
@@ -52,4 +54,14 @@ export function fateOf(kind: WorkKind, causes: readonly Cause[], excuses = 0): E
   const fates = causes.map((cause) => FATES[kind][cause]);
   if (fates.includes('interrupted')) return 'interrupted';
   return fates.includes('excused') && excuses < EXCUSES_MAX ? 'excused' : 'failed';
+}
+
+/** Classifies a `RetryAfterError`. Only a loss excuses it, because excused work would start again before its time. */
+export function retryAfterFateOf(
+  kind: WorkKind,
+  causes: readonly Cause[],
+  ms: number,
+): { readonly fate: ErrorFate; readonly retryAfterMs: number } {
+  const fate = causes.includes('loss') ? fateOf(kind, ['loss']) : 'failed';
+  return { fate, retryAfterMs: kind === 'partition' && ms === Infinity ? PARTITION_WAIT_MS : ms };
 }

@@ -45,6 +45,10 @@ export interface RunRecord {
   readonly error?: string;
   /** Set if a stop, a forced release or an outage has made the run fail, and not its job. */
   readonly wasInterrupted?: true;
+  /** The time from `endedAt` to the retry, if a `RetryAfterError` has replaced the backoff. */
+  readonly retryAfterMs?: number;
+  /** Set if a `RetryAfterError` has ruled out a retry. */
+  readonly isFinal?: true;
 }
 
 /** The options in a schedule's `spec` key that members read. Only the SDK can validate the others. */
@@ -55,7 +59,7 @@ export interface SpecTiming {
 }
 
 const STATES: ReadonlySet<unknown> = new Set(['running', 'succeeded', 'failed', 'overlapped', 'missed']);
-const NUMBERS = ['pending', 'joinedAt', 'expectedMs', 'startedAt', 'endedAt', 'token'] as const;
+const NUMBERS = ['pending', 'joinedAt', 'expectedMs', 'startedAt', 'endedAt', 'token', 'retryAfterMs'] as const;
 
 export function lastText({ slot, claim, next }: Last): string {
   return `${slotText(slot)} ${JSON.stringify({ claim, next: next === undefined ? undefined : slotText(next) })}`;
@@ -74,7 +78,7 @@ export function lastFrom(text: string): Last | undefined {
 
 export function runFrom(text: string): RunRecord | undefined {
   const fields = parseJsonObject(text);
-  const { state, attempt, claim, by, error, wasInterrupted } = fields;
+  const { state, attempt, claim, by, error, wasInterrupted, isFinal } = fields;
   if (!STATES.has(state) || !Number.isSafeInteger(attempt)) return undefined;
   // Any client with write permission can store a record, so fields of the wrong type are dropped.
   const numbers = NUMBERS.filter((name) => Number.isFinite(fields[name])).map((name) => [name, fields[name]]);
@@ -85,6 +89,7 @@ export function runFrom(text: string): RunRecord | undefined {
     ...Object.fromEntries(numbers),
     ...(typeof error === 'string' && { error }),
     ...(wasInterrupted === true && { wasInterrupted }),
+    ...(isFinal === true && { isFinal }),
   };
 }
 

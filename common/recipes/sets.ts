@@ -1,5 +1,5 @@
 /**
- * The keys of a partition set or work set, relative to its prefix. Each is on the lease of a worker.
+ * The keys of a partition set or work set, relative to its prefix. Each is on the lease of a worker, except a lasting wait.
  * - `workers/LEASE` has a `WorkerRecord`.
  * - `owners/ID` is empty. Its modRevision is the fencing token of the item's owner.
  * - `failures/ID` has an `ItemFailure`, from a failed run until the item has recovered.
@@ -13,6 +13,7 @@ export const FAILURES = 'failures/';
 export const PARTITIONS_MAX = 4_096;
 /** An `ItemFailure` remembers this many workers. */
 export const TRIED_MAX = 16;
+const LEASED_WAIT_MS_MAX = 60_000;
 
 export interface WorkerRecord {
   /** The name of the worker's client. */
@@ -42,7 +43,7 @@ export interface WorkerRecord {
 export interface ItemFailure {
   /** How the last run has failed. With `invalid`, no callback has started. */
   readonly kind: 'error' | 'stall' | 'invalid';
-  /** The number of failed runs in a row. */
+  /** The number of failed runs in a row. An unchanged failure is stored ever more rarely, so the number can lag. */
   readonly failures: number;
   readonly error: string;
   /** The name of the client in which the last run has failed. */
@@ -53,6 +54,20 @@ export interface ItemFailure {
   readonly backoffMs: number;
   /** The longest time that the fault has taken to end a run. */
   readonly longestMs: number;
+  /** Set if the last run has thrown a `RetryAfterError`. */
+  readonly wait?: RequestedWait | undefined;
+}
+
+export interface RequestedWait {
+  /** The cluster's time of the next run, in epoch milliseconds. Absent if only a new value or a release ends the wait. */
+  readonly until?: number | undefined;
+  /** Identifies the value with which the item has failed. The wait applies to no other value. Absent in a partition set. */
+  readonly version?: string | undefined;
+}
+
+/** Whether the failure is stored without a lease, so that its wait outlasts all workers. */
+export function hasLastingWait({ wait, backoffMs }: ItemFailure): boolean {
+  return wait !== undefined && (wait.until === undefined || backoffMs > LEASED_WAIT_MS_MAX);
 }
 
 export function encodeWorker(record: WorkerRecord): string {
@@ -91,16 +106,31 @@ export function decodeWorker(text: string): WorkerRecord | undefined {
   };
 }
 
-export function encodeFailure({ kind, failures, error, client, tried, backoffMs, longestMs }: ItemFailure): string {
-  return JSON.stringify({ kind, failures, error, client, tried, backoffMs, longestMs });
+export function encodeFailure({
+  kind,
+  failures,
+  error,
+  client,
+  tried,
+  backoffMs,
+  longestMs,
+  wait,
+}: ItemFailure): string {
+  return JSON.stringify({ kind, failures, error, client, tried, backoffMs, longestMs, wait });
 }
 
 export function decodeFailure(text: string): ItemFailure | undefined {
-  const { kind, failures, error, client, tried, backoffMs, longestMs } = parseJsonObject(text);
+  const { kind, failures, error, client, tried, backoffMs, longestMs, wait } = parseJsonObject(text);
   if (kind !== 'error' && kind !== 'stall' && kind !== 'invalid') return undefined;
   if (typeof error !== 'string' || typeof client !== 'string' || !isTexts(tried, TRIED_MAX)) return undefined;
   if (!isNatural(failures) || !isNatural(backoffMs) || !isNatural(longestMs)) return undefined;
-  return { kind, failures, error, client, tried, backoffMs, longestMs };
+  return { kind, failures, error, client, tried, backoffMs, longestMs, ...(isWait(wait) && { wait }) };
+}
+
+function isWait(field: unknown): field is RequestedWait {
+  if (typeof field !== 'object' || field === null || Array.isArray(field)) return false;
+  const { until = 0, version = '' } = field as Record<string, unknown>;
+  return isNatural(until) && typeof version === 'string';
 }
 
 function isNatural(field: unknown): field is number {

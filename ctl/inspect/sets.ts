@@ -1,4 +1,5 @@
 /** Reads and releases what partition sets and work sets have in common: workers, owners and failures. */
+import { del } from '@quorate/client';
 import {
   decodeFailure,
   decodeWorker,
@@ -72,9 +73,17 @@ export async function readSetKeys(scope: Scope, prefix: string, options: ReadOpt
   };
 }
 
-/** Deletes the owner key of a partition or item. Returns the fencing token that this ends, or undefined without an owner. */
+/**
+ * Deletes the owner key of a partition or item, and ends the wait that a `RetryAfterError` has requested. Returns the fencing
+ * token that this ends, or undefined without an owner.
+ */
 export async function releaseOwner(scope: Scope, prefix: string, id: string): Promise<number | undefined> {
-  const { kv } = await scope.client();
-  const { prev } = await kv.delete(prefix + OWNERS + id, { prevKv: true });
-  return prev?.[0]?.modRevision;
+  const client = await scope.client();
+  const failureKey = prefix + FAILURES + id;
+  const isWaiting = decodeFailure((await client.kv.get(failureKey))?.text() ?? '')?.wait !== undefined;
+  const { results } = await client
+    .txn()
+    .then(del(prefix + OWNERS + id, { prevKv: true }), ...(isWaiting ? [del(failureKey)] : []))
+    .commit();
+  return results[0]?.prev?.[0]?.modRevision;
 }

@@ -116,7 +116,7 @@ async function performOne(
       throw error;
     }
   }
-  const needsRetry = end.state === 'failed' && attempt.attempt <= policy.retries;
+  const needsRetry = end.state === 'failed' && end.isFinal !== true && attempt.attempt <= policy.retries;
   const unstarted = needsRetry || signal.aborted || use.lease.signal.aborted ? later : [];
   let isRecorded = false;
   // A stop ends only the wait. The result is still recorded after an outage, unless the client closes.
@@ -191,7 +191,10 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
   if (run.fate === 'done') return { ...failed, error: 'GRANT_LOST: another instance may have run it meanwhile' };
   grant.noteFailure(run.error);
   warn(args, attempt, 'the job failed', run.error);
-  return { ...failed, error: firstLine(run.error) };
+  const error = firstLine(run.error);
+  const retryAfterMs = run.fate === 'failed' ? run.retryAfterMs : undefined;
+  if (retryAfterMs === Infinity) return { ...ended('failed'), error, isFinal: true };
+  return { ...failed, error, ...(retryAfterMs !== undefined && { retryAfterMs }) };
 }
 
 /** Names a schedule to a callback observer. */

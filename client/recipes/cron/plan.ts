@@ -29,6 +29,8 @@ export function nextStep({ calendar, decided, retries, isCatchingUp, spec, now }
   if (due !== undefined) {
     const attempts = due.inTime.map((slot) => ({ slot, attempt: 1 }));
     const kept = retries.slice(Math.max(0, retries.length + attempts.length - backlogMax));
+    const early = kept.find(({ isRequested, at }) => isRequested === true && at > now);
+    if (early !== undefined) return { kind: 'wait', until: Math.min(early.at, calendar.wakeAt(due.newest)) };
     if (attempts.length > 0) return { kind: 'run', attempts: [...kept, ...attempts], retries: kept };
     return { kind: 'miss', attempts: [{ slot: due.newest, attempt: 1 }] };
   }

@@ -15,6 +15,8 @@ export interface Attempt {
 export interface Retry extends Attempt {
   /** The earliest time at which the scheduled run may be retried, in epoch milliseconds. */
   readonly at: number;
+  /** Set if a `RetryAfterError` has chosen `at`. A backlog of newer runs then does not start the retry sooner. */
+  readonly isRequested?: true;
   /** The `modRevision` of the run record that describes the previous attempt. */
   readonly recordRevision: Revision;
 }
@@ -86,8 +88,11 @@ function retryOf(stored: StoredRun | undefined, retriesMax: number): readonly Re
   if (stored === undefined) return [];
   const { slot, run, recordRevision } = stored;
   if ((run.state !== 'failed' && run.state !== 'running') || run.attempt > retriesMax) return [];
-  const at = run.endedAt === undefined ? 0 : run.endedAt + backoffDelayMs(RETRY_BACKOFF, run.attempt);
-  return [{ slot, attempt: run.attempt + 1, at, recordRevision }];
+  const { endedAt, retryAfterMs, isFinal } = run;
+  if (isFinal === true) return [];
+  const at = endedAt === undefined ? 0 : endedAt + (retryAfterMs ?? backoffDelayMs(RETRY_BACKOFF, run.attempt));
+  const retry = { slot, attempt: run.attempt + 1, at, recordRevision };
+  return [retryAfterMs === undefined ? retry : { ...retry, isRequested: true }];
 }
 
 /** Returns the readable run records of a schedule, newest first. */

@@ -28,7 +28,8 @@ export function restartPolicy(
     const hasLed = ledMs !== undefined;
     if (!hasLed && !isAlarm(error)) throw error;
     if (hasLed) backoff.ranFor(ledMs);
-    const ms = backoff.nextMs();
+    const ms = backoff.nextMs(error);
+    if (ms === Infinity) throw error;
     const source = `the leader of ${JSON.stringify(String(name))}`;
     if (hasLed) reportCaught(logger, source, error);
     const when = overrun === undefined ? `after a backoff of ${ms} ms` : 'only after its callback has ended';

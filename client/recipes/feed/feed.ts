@@ -185,8 +185,8 @@ export class Feed {
         return await this.#runConsumer(feed, destination, options, backoff);
       } catch (error) {
         if (!(error instanceof FunctionFailure)) throw error;
-        if (options.restart !== true) throw withUnknownOutcome(error.cause);
-        const ms = backoff.nextMs();
+        const ms = backoff.nextMs(error.cause);
+        if (options.restart !== true || ms === Infinity) throw withUnknownOutcome(error.cause);
         const source = `the consumer of ${label}`;
         reportCaught(logger, source, error.cause);
         logger.error(

@@ -25,7 +25,7 @@ export interface ItemStatus {
   readonly owner: string | undefined;
   /** The `address` that the owner has passed to `run`. */
   readonly address: string | undefined;
-  /** The number of failed runs in a row, on any worker. */
+  /** The number of failed runs in a row, on any worker. It lags while the same failure repeats. */
   readonly failures: number;
   /** The first 200 characters of the last error, while the item is failing or invalid. */
   readonly error: string | undefined;

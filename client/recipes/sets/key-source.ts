@@ -1,4 +1,5 @@
 /** The keys under a prefix as the items of a work set. Only the owner of an item decodes its value. */
+import { createHash } from 'node:crypto';
 import { itemId } from '#common/platform/item-id.js';
 import type { WatchBatch } from '../../api/watch.js';
 import { pause } from '../../calls/waiting.js';
@@ -52,6 +53,12 @@ export class KeySource implements ItemSource, RangeCopy {
 
   has(id: string): boolean {
     return this.keys.has(id);
+  }
+
+  /** The digest is short, because the value may contain a secret. */
+  versionOf(id: string): string | undefined {
+    const kv = this.keys.get(id);
+    return kv && `${kv.createRevision}-${createHash('sha256').update(kv.value).digest().toString('hex', 0, 4)}`;
   }
 
   async prepare(id: string, assignment: Assignment): Promise<() => unknown> {

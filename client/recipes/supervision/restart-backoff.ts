@@ -1,7 +1,8 @@
 import { backoffDelayMs } from '../../core/backoff.js';
+import { retryAfterMsOf } from '../../core/retry-after.js';
 import type { Random } from '../../lib/random.js';
 
-const DELAY_MS_MIN = 1_000;
+export const RESTART_DELAY_MS_MIN = 1_000;
 export const RESTART_DELAY_MS_MAX = 30_000;
 
 /** The delays before long-running work starts again after an error. They double from 1 s to 30 s. */
@@ -13,9 +14,12 @@ export class RestartBackoff {
     if (ms > RESTART_DELAY_MS_MAX) this.#failures = 0;
   }
 
-  nextMs(): number {
+  /** Returns the delay after `error`. It is Infinity if a `RetryAfterError` rules out a restart. */
+  nextMs(error?: unknown): number {
     this.#failures += 1;
-    return backoffDelayMs({ baseMs: DELAY_MS_MIN, maxMs: RESTART_DELAY_MS_MAX }, this.#failures);
+    const requestedMs = retryAfterMsOf(error);
+    if (requestedMs !== undefined) return Math.max(RESTART_DELAY_MS_MIN, requestedMs);
+    return backoffDelayMs({ baseMs: RESTART_DELAY_MS_MIN, maxMs: RESTART_DELAY_MS_MAX }, this.#failures);
   }
 }
 
@@ -27,6 +31,6 @@ const JITTER = 1 / 2;
  * counts toward the maximum, so that work which hangs until a timeout notices a repair as soon as work that fails at once.
  */
 export function jitteredDelayMs(failures: number, ranMs: number, random: Random): number {
-  const maxMs = Math.floor(Math.max(DELAY_MS_MIN, (RESTART_DELAY_MS_MAX - ranMs) / (1 + JITTER)));
-  return backoffDelayMs({ baseMs: DELAY_MS_MIN, maxMs, jitter: 'addHalf' }, failures, random);
+  const maxMs = Math.floor(Math.max(RESTART_DELAY_MS_MIN, (RESTART_DELAY_MS_MAX - ranMs) / (1 + JITTER)));
+  return backoffDelayMs({ baseMs: RESTART_DELAY_MS_MIN, maxMs, jitter: 'addHalf' }, failures, random);
 }

@@ -9,7 +9,9 @@ import {
   step,
 } from '../../core/callback-fate.js';
 import { nextSerial } from '../../core/error-origin.js';
-import { type Cause, type ErrorFate, fateOf } from '../../core/work-fate.js';
+import { withCauses } from '../../core/lock-loss.js';
+import { retryAfterMsOf } from '../../core/retry-after.js';
+import { type Cause, type ErrorFate, fateOf, retryAfterFateOf } from '../../core/work-fate.js';
 import { type Logger, warnOnce } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { markSeen, observeReads, peekAborted, wasSeen } from '../../lib/seen-aborts.js';
@@ -29,6 +31,8 @@ export interface Thrown {
   readonly fate: ErrorFate;
   readonly error: unknown;
   readonly causes: readonly Cause[];
+  /** The wait that a `RetryAfterError` has requested. It can be Infinity. */
+  readonly retryAfterMs?: number;
 }
 
 /** The end of a callback that has started. The recipe records work that is `done` with `recordFinished`. */
@@ -181,8 +185,11 @@ class Supervision<Result> {
     const { deps, lease, causeOf, excuses } = this.#owned;
     const { errors } = this.#policy;
     const carried = errors === undefined ? [] : carriedCauses(deps, error, lease, this.#started);
+    const waitMs = this.#requestedWaitMs(error);
     const classify = (): Thrown => {
       const causes = carried.concat(causeOf?.(error) ?? []);
+      if (errors !== undefined && waitMs !== undefined)
+        return { ...retryAfterFateOf(errors, causes, waitMs), error, causes };
       return { fate: errors === undefined ? 'failed' : fateOf(errors, causes, excuses), error, causes };
     };
     // The causes are those before the event, which aborts the signals.
@@ -195,6 +202,15 @@ class Supervision<Result> {
     if (!lease.isInGrace || thrown.fate !== 'failed' || !wouldLossExcuse) return thrown;
     await outlastGrace(lease, waitSignalOf(this.#owned));
     return classify();
+  }
+
+  /** A callback may wrap every error of a call. If a stop has aborted that call, the work must not end permanently. */
+  #requestedWaitMs(error: unknown): number | undefined {
+    const ms = retryAfterMsOf(error);
+    if (ms !== Infinity) return ms;
+    const { signal, stopSignal } = this.#owned.handle;
+    const reasons = [signal, stopSignal].filter((one) => peekAborted(one)).map((one): unknown => one.reason);
+    return withCauses(error).some((one) => reasons.includes(one)) ? undefined : ms;
   }
 
   /** Applies an event, and performs its effects. An effect can cause further events. */

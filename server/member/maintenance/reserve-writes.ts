@@ -11,8 +11,6 @@ import { isFeedCursor } from './feed-cursors.js';
 const KEY_END_BYTES = 320;
 /** A queue's consumer, the worker of a partition set or work set, or the owner of a partition or item. */
 const WORKER_KEY = /(?:queue\/[^/]+\/consumers|(?:partitions|work-sets)\/[^/]+\/(?:workers|owners))\/[^/]+$/;
-/** Failures are written again and again, so they must not use up the share that claims need. */
-const FAILURE_KEY = /(?:partitions|work-sets)\/[^/]+\/failures\/[^/]+$/;
 const DEPTH_KEY = /queue\/[^/]+\/depth$/;
 const INSTANCE_KEY = /registry\/[^/]+\/[^/]+$/;
 const INSTANCE_VALUE = /^\{"address":.*"state":"(?:ready|failing|draining)"/s;
@@ -35,9 +33,7 @@ function useOf(command: TxnOp): ReserveUse | undefined {
   if (isOfInstance || writes.every((op) => isLeased(op, WORKER_KEY) || isCursor(op) || lowersDepth(op)))
     return 'records';
   const movesJobs = writes.every((op) => op.kind === 'enqueue' && op.maxDepth === 0);
-  return movesJobs || writes.every((op) => isLeased(op, FAILURE_KEY)) || writes.some(isCursor) || endsAttempt(command)
-    ? 'data'
-    : undefined;
+  return movesJobs || writes.some(isCursor) || endsAttempt(command) ? 'data' : undefined;
 }
 
 function isSmallPut(op: PlainOp): op is Extract<PlainOp, { kind: 'put' }> {

@@ -27,6 +27,8 @@ export class Blame {
   /** The part of the evidence that has neither recovered nor failed on another worker yet. */
   readonly #undecided = new Set<string>();
   readonly #probation = new Probation(PROBATION);
+  /** The items that wait after a `RetryAfterError`. They have failed, but show that the worker works. */
+  #waiting = 0;
   #longestMs = 0;
   #isBlamed = false;
   #isSuspect = false;
@@ -77,10 +79,18 @@ export class Blame {
     this.#failedHere.delete(id);
   }
 
+  /** Counts an item in favor of the worker until `wait` resolves. */
+  async excuse(id: string, wait: Promise<unknown>): Promise<void> {
+    this.recovered(id);
+    this.#waiting += 1;
+    await wait;
+    this.#waiting -= 1;
+  }
+
   update({ owned, evenShare, isOtherHealthy, hung }: Standing, now: number): void {
     if (this.#isSuspect && this.#isTrialDue(hung, now)) this.#runTrial(owned, evenShare, now);
     if (!this.#isSuspect) this.#forgetOld(now);
-    const isBlamed = this.#failedHere.size > owned;
+    const isBlamed = this.#failedHere.size > owned + this.#waiting;
     if (isBlamed && !this.#isBlamed) this.#probation.start(now);
     this.#isBlamed = isBlamed;
     this.#isSuspect = isBlamed && isOtherHealthy;

@@ -1,23 +1,25 @@
 /** One ownership of an item. It calls the application's function, and again after each error. */
 import { shortClientName } from '#common/client-name.js';
-import { type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
+import { hasLastingWait, type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
 import { OUTCOME_TEXT_LENGTH_MAX, SERIES_GAP_MS } from '#common/work-outcomes.js';
-import { pause } from '../../../calls/waiting.js';
+import { waitAtMost } from '../../../calls/waiting.js';
 import type { LeaseId } from '../../../core/ids.js';
 import { messageOf } from '../../../core/quorate-error.js';
 import { type CallbackRun, runObserved } from '../../../lib/callback-observer.js';
 import type { Timer } from '../../../lib/clock.js';
 import { logLateError } from '../../supervision/late-errors.js';
-import { RESTART_DELAY_MS_MAX, jitteredDelayMs } from '../../supervision/restart-backoff.js';
+import { RESTART_DELAY_MS_MAX, RESTART_DELAY_MS_MIN, jitteredDelayMs } from '../../supervision/restart-backoff.js';
 import type { CallbackReport } from '../../reports/work-reports.js';
 import type { Worker } from '../../workers/worker.js';
 import { Assignment } from '../../workers/assignment.js';
 import type { Blame } from './blame.js';
+import { FailurePace } from './failure-pace.js';
 import type { HungCallbacks } from './hung-callbacks.js';
 import type { ItemNames, ItemSource, SetSpec } from './item-source.js';
 import { faultMsOf, recoveryMsOf } from './recovery.js';
 import type { StoredFailure } from './set-board.js';
 import { ownerKey } from './set-keys.js';
+import { storeLastFailure } from './set-writer.js';
 import { POLICIES } from '../../../core/callback-fate.js';
 import type { Startable } from '../../supervision/owned.js';
 import { type End, stopWatching, superviseWhenFree, type Thrown } from '../../supervision/supervise.js';
@@ -29,6 +31,7 @@ export interface RunHost {
   readonly blame: Blame;
   readonly hung: HungCallbacks;
   isWorker(lease: LeaseId): boolean;
+  isStored(id: string, failure: ItemFailure): boolean;
   /** Called when `failure` has changed, or the assignment has ended. */
   onChange(id: string): void;
 }
@@ -41,6 +44,8 @@ export class ItemRun {
   readonly running: Promise<void>;
   /** Set from a failed run, also of an earlier owner, until the item has recovered. */
   failure: ItemFailure | undefined;
+  /** The failure that the worker stores. It lags behind `failure` while that repeats. */
+  published: ItemFailure | undefined;
   /** The failed runs in a row under this ownership. */
   failuresHere = 0;
   /** True between a failed run and the next one. */
@@ -50,16 +55,20 @@ export class ItemRun {
   #startedAt = 0;
   /** Whether the item was failing when its latest run started. */
   #isRetry = false;
+  /** Identifies the value of the latest run. */
+  #version: string | undefined;
+  #pace = new FailurePace();
   #excuses = 0;
   #recovery: Timer | undefined;
 
   constructor(host: RunHost, id: string, token: number, inherited: StoredFailure | undefined) {
     this.id = id;
     this.failure = inherited;
+    this.published = inherited;
     this.#host = host;
     this.#names = host.spec.namesOf(id);
     this.assignment = this.#assign(token);
-    this.running = this.#run(inherited);
+    this.running = this.#run(inherited).then(() => this.#storeWaitOnStop());
   }
 
   /** Ends the ownership in this process. The worker then releases the item. */
@@ -73,12 +82,32 @@ export class ItemRun {
   recover(): void {
     if (this.failure === undefined) return;
     this.failure = undefined;
+    this.published = undefined;
+    this.#pace = new FailurePace();
     this.#host.blame.recovered(this.id);
+    this.#host.onChange(this.id);
+  }
+
+  /** Makes the worker store the latest failure. */
+  publish(): void {
+    this.published = this.failure;
     this.#host.onChange(this.id);
   }
 
   get #mayStart(): boolean {
     return !this.assignment.signal.aborted && !this.#host.worker.signal.aborted;
+  }
+
+  /** Whether the latest run was stopped, and a new owner or a new value makes its error irrelevant. */
+  get #isSuperseded(): boolean {
+    const { isEnded, signal } = this.assignment;
+    return isEnded || (signal.aborted && this.#version !== this.#host.source.versionOf?.(this.id));
+  }
+
+  /** The time on which all workers agree. Only etcd sends none. */
+  get #clusterTime(): number {
+    const { memberTime, clock } = this.#host.worker.deps;
+    return memberTime() ?? clock.wallTime();
   }
 
   /** Describes the work in the log, and identifies it across leases. */
@@ -94,10 +123,11 @@ export class ItemRun {
 
   async #run(inherited: StoredFailure | undefined): Promise<void> {
     const { worker, source } = this.#host;
-    const { clock, logger } = worker.deps;
-    if (inherited !== undefined && inherited.backoffMs > 0)
-      await this.#wait(inherited.seenAt + Math.min(inherited.backoffMs, RESTART_DELAY_MS_MAX) - clock.now());
+    const { logger } = worker.deps;
+    if (inherited?.wait !== undefined && inherited.wait.version !== source.versionOf?.(this.id)) this.recover();
+    else if (inherited !== undefined && inherited.backoffMs > 0) await this.#wait(this.#remainingMs(inherited));
     while (this.#mayStart) {
+      this.#version = source.versionOf?.(this.id);
       const prepared = source.prepare(this.id, this.assignment);
       const body = typeof prepared === 'function' ? prepared : await prepared.catch((error) => this.#reject(error));
       if (body === undefined) return;
@@ -105,11 +135,28 @@ export class ItemRun {
       const end = await this.#runOnce(body);
       if (end.fate === 'unstarted' || end.fate === 'stalled' || end.fate === 'overrun') return;
       if (end.fate === 'done') return this.#returned();
-      if (end.fate === 'interrupted') return logLateError(logger, `the ended ${this.#name}`, end.error);
-      const delayMs = this.#threw(end);
-      worker.warn(`${this.#names.text} failed and starts again: ${messageOf(end.error)}`, end.error);
-      await this.#wait(delayMs);
+      if (end.fate === 'interrupted' || this.#isSuperseded)
+        return logLateError(logger, `the ended ${this.#name}`, end.error);
+      await this.#wait(this.#threw(end));
     }
+  }
+
+  /** Returns how much of the delay after an earlier owner's failure is left. */
+  #remainingMs({ wait, seenAt, backoffMs }: StoredFailure): number {
+    const { clock } = this.#host.worker.deps;
+    if (wait === undefined) return seenAt + Math.min(backoffMs, RESTART_DELAY_MS_MAX) - clock.now();
+    return wait.until === undefined ? Infinity : Math.min(backoffMs, wait.until - this.#clusterTime);
+  }
+
+  /** The next owner must learn of a requested wait before this worker releases the item. */
+  async #storeWaitOnStop(): Promise<void> {
+    const { worker, spec } = this.#host;
+    const { published } = this;
+    if (published?.wait === undefined || !worker.signal.aborted || this.assignment.isEnded) return;
+    if (this.#host.isStored(this.id, published)) return;
+    await storeLastFailure(worker, spec.prefix, this, published).catch((error: unknown) =>
+      worker.warn(`the wait of ${this.#names.text} is not stored: ${messageOf(error)}`, error),
+    );
   }
 
   /** Records that the value is invalid. No run follows on this worker until the value changes. */
@@ -190,25 +237,45 @@ export class ItemRun {
   }
 
   /** Records an error, unless an outage has caused it or it is excused, and returns the delay before the next run. */
-  #threw({ fate, error, causes }: Thrown): number {
+  #threw({ fate, error, causes, retryAfterMs }: Thrown): number {
     const { clock, random } = this.#host.worker.deps;
     const durationMs = clock.now() - this.#startedAt;
     const isExcused = fate === 'excused';
     this.#excuses = durationMs < SERIES_GAP_MS ? this.#excuses + Number(isExcused) : 0;
-    if (isExcused || causes.includes('outage')) return jitteredDelayMs(1, durationMs, random);
-    const delayMs = this.#fail('error', error, durationMs).backoffMs;
-    this.#report('failed', { count: this.failuresHere, durationMs, delayMs, error });
+    if (isExcused || (causes.includes('outage') && retryAfterMs === undefined)) {
+      this.#warn(error);
+      return jitteredDelayMs(1, durationMs, random);
+    }
+    const { backoffMs, isDue } = this.#fail('error', error, durationMs, retryAfterMs);
+    const delayMs = retryAfterMs === Infinity ? Infinity : backoffMs;
+    if (isDue) this.#warn(error, retryAfterMs);
+    // A member judges a partition by its reports, and an item by its stored failure.
+    if (isDue || this.#host.spec.noun === 'partition')
+      this.#report('failed', { count: this.failuresHere, durationMs, delayMs, error });
     return delayMs;
   }
 
-  #fail(kind: ItemFailure['kind'], error: unknown, durationMs: number): ItemFailure {
+  #warn(error: unknown, retryAfterMs?: number): void {
+    let next = 'starts again';
+    if (retryAfterMs === Infinity) next = 'waits for a new value';
+    else if (retryAfterMs !== undefined) next += ` after ${retryAfterMs} ms`;
+    this.#host.worker.warn(`${this.#names.text} failed and ${next}: ${messageOf(error)}`, error);
+  }
+
+  /** Records a failed run. `isDue` is false if it only repeats an earlier one. */
+  #fail(
+    kind: ItemFailure['kind'],
+    error: unknown,
+    durationMs: number,
+    retryAfterMs?: number,
+  ): { readonly backoffMs: number; readonly isDue: boolean } {
     const { worker, spec, blame } = this.#host;
     const { lease, deps } = worker;
     const { failures = 0, tried = [], longestMs = 0 } = this.failure ?? {};
     const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
     const ms = faultMsOf(durationMs, this.#isRetry, kind === 'stall' ? spec.progressTimeout : 0);
     this.failuresHere = durationMs < SERIES_GAP_MS ? this.failuresHere + 1 : 1;
-    this.failure = {
+    const failure: ItemFailure = {
       kind,
       failures: failures + 1,
       error: messageOf(error).slice(0, OUTCOME_TEXT_LENGTH_MAX),
@@ -217,10 +284,22 @@ export class ItemRun {
       backoffMs: kind === 'invalid' ? 0 : jitteredDelayMs(failures + 1, durationMs, deps.random),
       // The first failed run may have worked for most of its duration.
       longestMs: failures > 1 ? Math.max(longestMs, ms) : ms,
+      ...(retryAfterMs !== undefined && this.#requestedWait(retryAfterMs)),
     };
-    blame.failed(this.id, { failures: failures + 1, ms }, deps.clock.now());
+    const isDue = this.#pace.isDue(failure);
+    this.failure = failure;
+    if (isDue || hasLastingWait(failure) || hasLastingWait(this.published ?? failure)) this.published = failure;
+    if (failure.wait === undefined) blame.failed(this.id, { failures: failures + 1, ms }, deps.clock.now());
     this.#host.onChange(this.id);
-    return this.failure;
+    return { backoffMs: failure.backoffMs, isDue };
+  }
+
+  /** A worker that does not know `wait` obeys `backoffMs`. */
+  #requestedWait(ms: number): Pick<ItemFailure, 'backoffMs' | 'wait'> {
+    const version = this.#version;
+    if (ms === Infinity) return { backoffMs: RESTART_DELAY_MS_MAX, wait: { version } };
+    const backoffMs = Math.max(ms, RESTART_DELAY_MS_MIN);
+    return { backoffMs, wait: { until: Math.ceil(this.#clusterTime + backoffMs), version } };
   }
 
   /** The next owner waits for the backoff. If no worker may run the item, it waits for a replacement worker instead. */
@@ -240,8 +319,10 @@ export class ItemRun {
   }
 
   async #wait(ms: number): Promise<void> {
+    const { worker, blame } = this.#host;
+    const waiting = waitAtMost(worker.deps.clock, ms, new Promise(() => undefined), this.assignment.signal);
     this.isWaiting = true;
-    await pause(this.#host.worker.deps.clock, Math.max(0, ms), this.assignment.signal).catch(() => undefined);
+    await (this.failure?.wait === undefined ? waiting : blame.excuse(this.id, waiting));
     this.isWaiting = false;
   }
 }

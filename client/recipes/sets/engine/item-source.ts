@@ -13,6 +13,8 @@ export interface ItemSource {
   /** Why some items are missing. */
   readonly problem?: string | undefined;
   has(id: string): boolean;
+  /** Identifies the current value of an item on all workers. Partitions have no values. */
+  versionOf?(id: string): string | undefined;
   /** Returns a function that calls the application for an item. Rejects with INVALID_VALUE if the item cannot run. */
   prepare(id: string, assignment: Assignment): (() => unknown) | Promise<() => unknown>;
 }

@@ -1,5 +1,5 @@
 /** The items of one worker. It starts and ends their runs as the board changes, and lists the writes that they need. */
-import type { ItemFailure } from '#common/recipes/sets.js';
+import { type ItemFailure, TRIED_MAX } from '#common/recipes/sets.js';
 import { waitAtMost } from '../../../calls/waiting.js';
 import { POLICIES } from '../../../core/callback-fate.js';
 import { messageOf } from '../../../core/quorate-error.js';
@@ -9,8 +9,8 @@ import { ItemRun, type RunHost } from './item-run.js';
 import { Placement } from './placement.js';
 import type { SetBoard } from './set-board.js';
 
-/** An item tries another worker after this many errors in a row on one. */
-const ERRORS_PER_WORKER = 3;
+/** An item tries another worker after this many errors in a row on one. The number grows once all workers have tried it. */
+const ERRORS_PER_WORKER = { min: 3, max: 128 } as const;
 
 export class OwnedItems {
   /** In the order of their claims. */
@@ -26,17 +26,21 @@ export class OwnedItems {
   readonly #ended = { toRelease: new Set<ItemRun>(), toRestart: new Set<ItemRun>() };
   /** The items whose stored failure may differ from what this worker knows. */
   readonly #unstored = new Set<string>();
+  /** The items whose run has changed since the last `moveFailing`. The board shows only the failures that are stored. */
+  readonly #changedRuns = new Set<string>();
 
   /** `onChange` is called when the worker has something to write. */
-  constructor(host: Omit<RunHost, 'onChange' | 'isWorker'>, board: SetBoard, onChange: () => void) {
+  constructor(host: Omit<RunHost, 'onChange' | 'isWorker' | 'isStored'>, board: SetBoard, onChange: () => void) {
     this.#board = board;
     this.#host = {
       ...host,
       isWorker: (lease) => board.workers.has(lease),
+      isStored: (id, failure) => isSameFailure(failure, board.entry(id).failure),
       onChange: (id) => {
         const run = this.runs.get(id);
         if (run?.assignment.isEnded === true) this.#leave(run);
         this.#unstored.add(id);
+        this.#changedRuns.add(id);
         onChange();
       },
     };
@@ -44,7 +48,7 @@ export class OwnedItems {
 
   /** Follows a change of an item on the board. Returns whether the worker has got the item. */
   follow(id: string): boolean {
-    const { worker, spec } = this.#host;
+    const { worker, spec, source } = this.#host;
     const { owner, failure, exists } = this.#board.entry(id);
     const known = this.runs.get(id);
     if (known !== undefined && known.assignment.token !== owner?.modRevision) {
@@ -54,7 +58,9 @@ export class OwnedItems {
     }
     if (known !== undefined) this.#classify(known);
     const isMine = owner !== undefined && owner.lease === worker.lease.id;
-    if (isMine || failure?.lease === worker.lease.id) this.#unstored.add(id);
+    // No lease removes the lasting wait of a deleted item. Beyond the limits of the source, the item may exist.
+    const isLeftOver = !exists && failure !== undefined && failure.lease === undefined && source.problem === undefined;
+    if (isMine || isLeftOver || failure?.lease === worker.lease.id) this.#unstored.add(id);
     if (!isMine || this.runs.has(id)) return false;
     worker.deps.tokenMonitor.assigned(owner.modRevision);
     const run = new ItemRun(this.#host, id, owner.modRevision, failure);
@@ -93,15 +99,20 @@ export class OwnedItems {
     const board = this.#board;
     const { worker, spec } = this.#host;
     let placement: Placement | undefined;
-    for (const id of ids) {
+    const candidates = new Set([...ids, ...this.#changedRuns]);
+    this.#changedRuns.clear();
+    for (const id of candidates) {
       const run = this.runs.get(id);
       const { failure: stored } = board.entry(id);
       if (run?.failure === undefined || stored === undefined || !run.isWaiting || this.#leaving.has(run)) continue;
       const { failure, failuresHere } = run;
-      const errorsMax = failure.kind === 'invalid' || board.isSuspect(worker.lease.id) ? 1 : ERRORS_PER_WORKER;
-      if (failuresHere < errorsMax || stored.failures !== failure.failures) continue;
+      const movesAtOnce = failure.kind === 'invalid' || board.isSuspect(worker.lease.id);
+      const errorsMax = movesAtOnce ? 1 : errorsBeforeMove(failure.failures - failuresHere, board.workers.size);
+      if (failure.wait !== undefined || failuresHere < errorsMax) continue;
       placement ??= new Placement(board);
-      if (placement.hasBetterWorker(worker.lease.id, failure)) run.end(`the ${spec.noun} is moving to another worker`);
+      if (!placement.hasBetterWorker(worker.lease.id, failure)) continue;
+      if (stored.failures === failure.failures) run.end(`the ${spec.noun} is moving to another worker`);
+      else run.publish();
     }
   }
 
@@ -112,7 +123,7 @@ export class OwnedItems {
       if (writes.size === BATCH_OPS) break;
       const { failure: stored, exists } = this.#board.entry(id);
       const run = this.runs.get(id);
-      const known = run?.failure;
+      const known = run?.published;
       // The other workers remember an orphan for a while, unless they see its key again.
       if (run !== undefined && stored?.isOrphan === true) writes.set(id, known ?? stored);
       else if (run !== undefined && !isSameFailure(known, stored)) writes.set(id, known);
@@ -188,6 +199,12 @@ export class OwnedItems {
   }
 }
 
+/** Each move costs several writes, so an item that fails everywhere moves ever more rarely. */
+function errorsBeforeMove(earlierFailures: number, workerCount: number): number {
+  const { min, max } = ERRORS_PER_WORKER;
+  return earlierFailures < min * Math.min(workerCount, TRIED_MAX) ? min : Math.min(earlierFailures, max);
+}
+
 function isSameFailure(a: ItemFailure | undefined, b: ItemFailure | undefined): boolean {
-  return a?.failures === b?.failures && a?.error === b?.error;
+  return a?.failures === b?.failures && a?.error === b?.error && a?.wait?.version === b?.wait?.version;
 }

@@ -1,5 +1,5 @@
 /** Sends a worker's writes to the keys of its set. A write that an alarm refuses must not hold up the worker's other writes. */
-import { encodeFailure, type ItemFailure } from '#common/recipes/sets.js';
+import { encodeFailure, hasLastingWait, type ItemFailure } from '#common/recipes/sets.js';
 import { cmp, type Condition, del, type Op, put } from '../../../api/txn.js';
 import { pause } from '../../../calls/waiting.js';
 import { revision } from '../../../core/ids.js';
@@ -8,15 +8,39 @@ import { warnEveryMinute } from '../../../lib/logger.js';
 import type { RangeMirror } from '../../runtime/range-mirror.js';
 import { isTransient, withRetries } from '../../runtime/retry.js';
 import { ALARM_PAUSE_MS, isAlarm, type Worker } from '../../workers/worker.js';
-import type { ItemRun } from './item-run.js';
+import type { Assignment } from '../../workers/assignment.js';
 import type { SetBoard } from './set-board.js';
 import { failureKey, ownerKey, workerKey } from './set-keys.js';
 
-type WriteKind = 'record' | 'failures' | 'release' | 'claim';
+interface Ownership {
+  readonly id: string;
+  readonly assignment: Pick<Assignment, 'token'>;
+}
+
+type WriteKind = 'record' | 'failures' | 'recoveries' | 'release' | 'claim';
 
 /** Returns the condition that the item of `run` has not been released or claimed again since. */
-export function isStillOwned(prefix: string, { id, assignment }: ItemRun): Condition {
+export function isStillOwned(prefix: string, { id, assignment }: Ownership): Condition {
   return cmp(ownerKey(prefix, id)).modRevision.equals(revision(assignment.token));
+}
+
+/** Stores the failure of `run` on a worker that is stopping, and so makes no further step. */
+export async function storeLastFailure(
+  worker: Worker,
+  prefix: string,
+  run: Ownership,
+  failure: ItemFailure,
+): Promise<void> {
+  const { deps, lease } = worker;
+  const txn = deps
+    .txn()
+    .if(isStillOwned(prefix, run))
+    .then(putFailure(worker, prefix, run.id, failure));
+  await txn.commit({ signal: lease.signal, timeout: deps.timeoutMs });
+}
+
+function putFailure({ lease }: Worker, prefix: string, id: string, failure: ItemFailure): Op<unknown> {
+  return put(failureKey(prefix, id), encodeFailure(failure), hasLastingWait(failure) ? {} : { lease });
 }
 
 /**
@@ -46,16 +70,23 @@ export class SetWriter {
     return this.#commit('record', [cmp(key).exists()], [put(key, text, { lease })]);
   }
 
-  /** A deletion of an absent key changes nothing, so it needs the comparison. */
-  failures(failures: ReadonlyMap<string, ItemFailure | undefined>): Promise<boolean> {
-    const { lease } = this.#worker;
-    const keyed = [...failures].map(([id, failure]) => ({ key: failureKey(this.#prefix, id), failure }));
-    const areStored = keyed.flatMap(({ key, failure }) => (failure === undefined ? cmp(key).exists() : []));
-    const ops = keyed.map(({ key, failure }) => (failure ? put(key, encodeFailure(failure), { lease }) : del(key)));
-    return this.#commit('failures', areStored, ops);
+  /** A full store refuses failures, but not their deletion. A deletion of an absent key changes nothing, so it needs the comparison. */
+  async failures(failures: ReadonlyMap<string, ItemFailure | undefined>): Promise<boolean> {
+    const prefix = this.#prefix;
+    const recovered = [...failures].flatMap(([id, failure]) => (failure ? [] : failureKey(prefix, id)));
+    const puts = [...failures].flatMap(([id, failure]) =>
+      failure ? putFailure(this.#worker, prefix, id, failure) : [],
+    );
+    const areStored = recovered.map((key) => cmp(key).exists());
+    const isDeleting = await this.#commit(
+      'recoveries',
+      areStored,
+      recovered.map((key) => del(key)),
+    );
+    return (await this.#commit('failures', [], puts)) || isDeleting;
   }
 
-  release(runs: readonly ItemRun[]): Promise<boolean> {
+  release(runs: readonly Ownership[]): Promise<boolean> {
     const areOwned = runs.map((run) => isStillOwned(this.#prefix, run));
     const deletes = runs.map(({ id }) => del(this.#ownerKey(id)));
     return this.#commit('release', areOwned, deletes);

@@ -4,7 +4,15 @@ import { isLive } from '../../../../client/index.js';
 import { HUNG_ITEMS_MAX } from '../../../../client/recipes/sets/engine/hung-callbacks.js';
 import { isNightly } from '../../../harness/seed.js';
 import { FAULTS, startFleet } from './fleet.js';
-import { checkBrokenItem, checkBrokenWorkers, checkDatabaseOutage, checkDeploy, MINUTE, type Shape } from './table.js';
+import {
+  checkBrokenItem,
+  checkBrokenWorkers,
+  checkDatabaseOutage,
+  checkDeploy,
+  MINUTE,
+  type Shape,
+  storedFailuresMin,
+} from './table.js';
 
 const upToAMinute = (index: number): number => (index * 7_919) % MINUTE;
 const SHAPES: Record<string, Partial<Shape>> = {
@@ -61,7 +69,7 @@ describe.each(FAULTS)('an item with the fault %s', (fault) => {
       const starts = await startsIn(20 * MINUTE);
       expect(new Set(starts.map(({ key }) => key))).toEqual(new Set(['t1']));
       expect(starts.length).toBeGreaterThanOrEqual(Math.floor((20 * MINUTE) / (ms + MINUTE)));
-      expect((await set.status('t1'))?.failures).toBeGreaterThanOrEqual(starts.length - 1);
+      expect((await set.status('t1'))?.failures).toBeGreaterThanOrEqual(storedFailuresMin(starts.length, fault));
     },
   );
 });

@@ -47,6 +47,11 @@ async function setUp({ count, ageMs = 0, event, seed, ...options }: Shape, fault
 const keysIn = (starts: readonly { readonly key: string }[]): string[] => starts.map(({ key }) => key);
 const repeated = (keys: readonly string[]): string[] => keys.filter((key, index) => keys.indexOf(key) < index);
 
+/** The last start may not have failed yet. A repeated error is stored when the number of failures has doubled. */
+export function storedFailuresMin(starts: number, fault: Fault): number {
+  return fault === 'throw' ? starts / 2 : starts - 1;
+}
+
 /** One broken item restarts no other, starts at most 40 times in ten minutes, and works within a minute of its repair. */
 export async function checkBrokenItem(shape: Shape, fault: Fault): Promise<void> {
   const fleet = await setUp(shape, fault);
@@ -65,7 +70,7 @@ export async function checkBrokenItem(shape: Shape, fault: Fault): Promise<void>
   if (!shape.isPartitions) {
     const status = await set.status(broken);
     expect(status).toMatchObject({ state: 'failing', error: expect.stringMatching(/is broken|progressTimeout/) });
-    expect(status?.failures).toBeGreaterThanOrEqual(starts.length - others.length - 1);
+    expect(status?.failures).toBeGreaterThanOrEqual(storedFailuresMin(starts.length - others.length, fault));
     for (const { client } of Object.values(workers)) expect(client.stats().abandonedCallbacks).toBe(0);
   }
   // A partition does not run beside its hung callbacks.

@@ -67,8 +67,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/cron/schedule-state.ts',
-        find: 'return [{ slot, attempt: run.attempt + 1, at, recordRevision }];',
-        replace: 'return [{ slot, attempt: run.attempt, at, recordRevision }];',
+        find: '{ slot, attempt: run.attempt + 1, at, recordRevision }',
+        replace: '{ slot, attempt: run.attempt, at, recordRevision }',
       },
     ],
   },
