@@ -179,6 +179,7 @@ export const OPTION_TYPES = {
     'missed',
     'mode',
     'name',
+    'names',
     'namespace',
     'order',
     'overlap',

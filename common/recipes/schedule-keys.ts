@@ -15,6 +15,12 @@ export const END = afterAll(ROOT);
 /** The length of an ISO 8601 timestamp, which is constant through the year 9999. */
 const SLOT_LENGTH = '2026-01-01T00:00:00.000Z'.length;
 
+export const SCHEDULE_NAME_BYTES_MAX = 512;
+
+export function isScheduleName(name: string): boolean {
+  return name !== '' && Buffer.byteLength(name) <= SCHEDULE_NAME_BYTES_MAX;
+}
+
 export class ScheduleKeys {
   readonly prefix: string;
   readonly spec: string;

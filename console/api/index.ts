@@ -13,6 +13,7 @@ import { forceRelease, lock, locks } from './locks.js';
 import { members, removeMember, transferLeadership } from './members.js';
 import { overview } from './overview.js';
 import { type Target, withAllowedActions } from './permissions.js';
+import { QUEUE_SCHEDULE_ACTIONS } from './queue-schedules.js';
 import { queue, QUEUE_ACTIONS } from './queues.js';
 import { type Act, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
@@ -46,7 +47,7 @@ const ACTIONS = new Map<string, readonly [Act, Target]>([
   ['delete-key', [deleteKey, 'key']],
   ['run-schedule', [runSchedule, 'cron/']],
   ['remove-schedule', [removeSchedule, 'cron/']],
-  ...[...QUEUE_ACTIONS].map(([name, run]) => [name, [run, 'queue/']] as const),
+  ...[...QUEUE_ACTIONS, ...QUEUE_SCHEDULE_ACTIONS].map(([name, run]) => [name, [run, 'queue/']] as const),
   ['revoke-lease', [revokeLease, 'lease']],
 ]);
 const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
@@ -67,6 +68,7 @@ const TARGET_PARAMS = [
   'member',
   'lease',
   'job',
+  'schedule',
   'group',
   'error',
   'token',

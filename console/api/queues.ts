@@ -23,6 +23,7 @@ import {
 } from '../../ctl/inspect/index.js';
 import type { Action, Block, Cell, Screen } from '../protocol.js';
 import { buttons, code, duration, facts, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
+import { scheduleScreen, schedulesLink } from './queue-schedules.js';
 import type { Act, Request, View } from './request.js';
 import { leaseLink, problems, truncation } from './work.js';
 
@@ -34,6 +35,7 @@ const MANY_GROUPS = { count: 1_000, refreshMs: 15_000 } as const;
 
 export const queue: View = (request) =>
   withRecipe(request.cluster, queues, request.required('name'), async (info, scope) => {
+    if (request.text('view') === 'schedules') return scheduleScreen(request, scope, info);
     const screen = {
       title: request.text('name'),
       parents: [{ text: 'Queues', to: request.to('queues') }],
@@ -83,6 +85,7 @@ export const queue: View = (request) =>
           Delayed: delayed,
           'Dead letters': problems(dead),
           Consumers: consumers === 0 && ready + active > 0 ? state('warning', 'none') : consumers,
+          ...(info.schedules > 0 && { Schedules: schedulesLink(request, request.text('name'), info.schedules) }),
           'Limit (globalConcurrency)': details.globalConcurrency,
           ...(groups.count > 0 && { Groups: groups.count, 'Blocked groups': problems(groups.blockedCount) }),
         }),

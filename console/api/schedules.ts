@@ -1,8 +1,27 @@
 /** The screens of cron schedules. */
-import type { PastRun } from '../../client/index.js';
-import { displayedState, Failure, listSchedules, openSchedule, readCurrentRun } from '../../ctl/inspect/index.js';
+import type { PastRun, ScheduleInfo } from '../../client/index.js';
+import {
+  displayedState,
+  Failure,
+  openSchedule,
+  readCurrentRun,
+  readSchedulePage,
+  timingText,
+} from '../../ctl/inspect/index.js';
 import type { Action, Cell, Tone } from '../protocol.js';
-import { code, duration, facts, gapNotice, LIST_REFRESH_MS, NAMESPACE_FILTER, paged, state, table } from './blocks.js';
+import {
+  code,
+  duration,
+  facts,
+  gapNotice,
+  LIST_REFRESH_MS,
+  NAMESPACE_FILTER,
+  PAGE_ROWS,
+  paged,
+  pageLinks,
+  state,
+  table,
+} from './blocks.js';
 import type { Act, Request, View } from './request.js';
 
 const TONES: Readonly<Record<PastRun['state'] | 'waiting', Tone>> = {
@@ -19,6 +38,11 @@ const OVERDUE_MS = 15_000;
 
 const runState = (name: keyof typeof TONES | undefined): Cell | undefined => name && state(TONES[name], name);
 
+function timingCell(info: ScheduleInfo): Cell | undefined {
+  const text = timingText(info);
+  return text && code(text);
+}
+
 function nextRun(next: Date | undefined): Cell | undefined {
   if (next === undefined) return undefined;
   const lateMs = Date.now() - next.getTime();
@@ -26,19 +50,18 @@ function nextRun(next: Date | undefined): Cell | undefined {
 }
 
 export const schedules: View = async (request) => {
-  const { schedules: all, gap } = await listSchedules(request.cluster);
+  const offset = request.number('from', 0);
+  const page = await readSchedulePage(request.cluster, { search: request.text('search'), offset, limit: PAGE_ROWS });
   const rows = table({
     title: 'Schedules',
-    ...paged(
-      request,
-      all.filter(({ name }) => name.includes(request.text('search'))),
-    ),
+    rows: page.schedules,
+    pages: pageLinks(request, page.more ? offset + PAGE_ROWS : undefined),
     id: ({ name }) => name,
     empty: 'No schedule matches. A schedule appears here when a client registers it.',
     example: "quoratectl cron run demo --rule '* * * * *' --timezone UTC -- date",
     columns: {
       Name: ({ name }) => code(name, request.to('schedule', { name })),
-      Rule: ({ rule }) => (rule === undefined ? 'set by node-cron' : code(rule)),
+      Rule: (info) => timingCell(info) ?? 'set by node-cron',
       'Time zone': ({ timezone }) => timezone,
       'Next run': ({ next }) => nextRun(next),
       'Last run': ({ currentRun, lastRun }) => runState((currentRun ?? lastRun)?.state),
@@ -47,13 +70,13 @@ export const schedules: View = async (request) => {
     },
   });
   const filters = [{ name: 'search', label: 'Search' }, NAMESPACE_FILTER];
-  return { title: 'Schedules', filters, blocks: [rows, ...gapNotice(gap)], refreshMs: LIST_REFRESH_MS };
+  return { title: 'Schedules', filters, blocks: [rows, ...gapNotice(page.gap)], refreshMs: LIST_REFRESH_MS };
 };
 
 async function open(request: Request) {
   const fullName = request.required('name');
   const { client, namespace, name } = await openSchedule(request.cluster, fullName);
-  const info = (await client.schedules.list()).find((one) => one.name === name);
+  const [info] = await client.schedules.list({ names: [name] });
   if (info === undefined) throw new Failure('notFound', `there is no schedule ${JSON.stringify(fullName)}`);
   return { fullName, namespace, info, schedules: client.schedules };
 }
@@ -90,11 +113,11 @@ export const schedule: View = async (request) => {
   return {
     title: fullName,
     parents: [{ text: 'Schedules', to: request.to('schedules') }],
-    actions: info.rule === undefined ? [remove] : [run, remove],
+    actions: timingText(info) === undefined ? [remove] : [run, remove],
     refreshMs: LIST_REFRESH_MS,
     blocks: [
       facts({
-        Rule: info.rule && code(info.rule),
+        Rule: timingCell(info),
         'Time zone': info.timezone,
         'Next run': nextRun(info.next),
         Failures: info.failures,

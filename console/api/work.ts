@@ -153,7 +153,9 @@ export const queues = listView(queueRecipe, {
     Delayed: ({ stats }) => stats.delayed,
     Active: ({ stats }) => stats.active,
     'Dead letters': ({ stats }) => problems(stats.dead),
-    Consumers: ({ stats }) => stats.consumers || (stats.ready + stats.active > 0 ? state('warning', '0') : 0),
+    Consumers: ({ stats, schedules }) =>
+      stats.consumers || (stats.ready + stats.active + schedules > 0 ? state('warning', '0') : 0),
+    Schedules: ({ schedules }) => schedules,
   },
 });
 

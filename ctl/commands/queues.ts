@@ -33,10 +33,10 @@ const STATS = ['ready', 'delayed', 'active', 'dead', 'consumers'] as const;
 const DEFAULT_LIMIT = 100;
 const PAYLOAD_COLUMN_LENGTH = 60;
 
-export const list: Command = listCommand(
-  queues,
-  STATS.map((stat) => ({ title: stat.toUpperCase(), of: ({ stats }: QueueInfo) => stats[stat] })),
-);
+export const list: Command = listCommand(queues, [
+  ...STATS.map((stat) => ({ title: stat.toUpperCase(), of: ({ stats }: QueueInfo) => stats[stat] })),
+  { title: 'SCHEDULES', of: ({ schedules }) => schedules },
+]);
 
 /** An optional column is omitted if all its cells are empty. */
 type QueueColumn<Row> = Column<Row> & { readonly isOptional?: true };
@@ -133,6 +133,7 @@ export const show: Command = namedCommand(queues, async (info, scope, { output }
     pairs([
       ['name', name],
       ...STATS.map((stat) => [stat, `${stats[stat]}`] as const),
+      ['schedules', info.schedules === 0 ? undefined : `${info.schedules}`],
       ['limit', globalConcurrency === undefined ? undefined : `${globalConcurrency} (globalConcurrency)`],
       ['groups', groups.count === 0 ? undefined : `${groups.count} (${groups.blockedCount} blocked)`],
     ]),

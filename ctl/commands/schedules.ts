@@ -7,6 +7,7 @@ import {
   listSchedules,
   openSchedule,
   readCurrentRun,
+  timingText,
 } from '../inspect/schedules.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
@@ -18,7 +19,7 @@ import type { Command } from './command.js';
 
 const columns: readonly Column<ListedSchedule>[] = [
   { title: 'NAME', of: ({ name }) => name },
-  { title: 'RULE', of: ({ rule }) => rule ?? '(of node-cron)' },
+  { title: 'RULE', of: (schedule) => timingText(schedule) ?? '(of node-cron)' },
   { title: 'ZONE', of: ({ timezone }) => timezone },
   { title: 'NEXT', of: ({ next }) => nextText(next) },
   { title: 'LAST RUN', of: ({ currentRun, lastRun }) => runText(currentRun ?? lastRun) },
@@ -77,7 +78,7 @@ export const trigger: Command = async ({ args, cluster }) => {
 export const remove: Command = async ({ args, cluster }) => {
   const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const { schedules } = client;
-  if (!(await schedules.list()).some((schedule) => schedule.name === name)) {
+  if ((await schedules.list({ names: [name] })).length === 0) {
     throw new Failure('notFound', `there is no schedule ${JSON.stringify(name)}`);
   }
   await schedules.remove(name);

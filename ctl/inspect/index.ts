@@ -48,8 +48,15 @@ export { findMember } from './members.js';
 export { partitionSets, rangesText } from './partitions.js';
 export { cancelGroup, type GroupInfo, readGroup } from './queue-groups.js';
 export {
+  type QueueScheduleInfo,
+  readQueueSchedules,
+  removeQueueSchedule,
+  triggerQueueSchedule,
+} from './queue-schedules.js';
+export {
   type DeadLetterRepair,
   type QueueDetails,
+  type QueueInfo,
   queues,
   readDeadLetters,
   readQueueDetails,
@@ -57,7 +64,7 @@ export {
 } from './queues.js';
 export { prefixRange, singleKey } from './ranges.js';
 export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
-export { displayedState, listSchedules, openSchedule, readCurrentRun } from './schedules.js';
+export { displayedState, openSchedule, readCurrentRun, readSchedulePage, timingText } from './schedules.js';
 export { type ServiceInfo, services } from './services.js';
 export { failuresText, readFailingElections } from './stuck.js';
 export { type ItemInfo, ITEM_STATES, shownKey, workSetDetails, workSets } from './work-sets.js';

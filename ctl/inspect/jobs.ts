@@ -82,6 +82,8 @@ export interface ErrorGroup {
 interface Budget {
   readonly keys: number;
   readonly bytes: number;
+  /** The first key, without the scan's prefix. */
+  readonly from?: Buffer;
 }
 
 const MIB = 1024 * 1024;
@@ -110,7 +112,7 @@ export async function countUnder({ admin, namespace }: Scope, prefix: string): P
   return (await readRange(admin, prefixRange(Buffer.from(prefix)), { namespace, countOnly: true })).count;
 }
 
-async function readKey({ admin, namespace }: Scope, key: string): Promise<Entry | undefined> {
+export async function readKey({ admin, namespace }: Scope, key: string): Promise<Entry | undefined> {
   return (await readRange(admin, singleKey(Buffer.from(key)), { namespace })).entries[0];
 }
 
@@ -143,13 +145,13 @@ export function payloadText({ payload, payloadBytes }: JobInfo, length = Infinit
  * Passes the keys under `prefix`, without that prefix, to `visit` until it returns true. Returns false if the budget
  * ended the scan.
  */
-async function scan(
+export async function scan(
   { admin, namespace }: Scope,
   prefix: string,
   budget: Budget,
   visit: (entry: Entry) => boolean | void,
 ): Promise<boolean> {
-  let range = { key: Buffer.alloc(0) as Buffer, rangeEnd: BOUNDLESS };
+  let range = { key: budget.from ?? Buffer.alloc(0), rangeEnd: BOUNDLESS };
   let [keys, bytes, largest] = [0, 0, 1];
   while (keys < budget.keys && bytes < budget.bytes) {
     const pageKeys = keys === 0 ? FIRST_PAGE_KEYS : Math.min(PAGE_KEYS_MAX, Math.ceil(MIB / largest));

@@ -4,6 +4,7 @@ import { QUEUE_LAYOUT } from '#common/recipes/layouts.js';
 import { ERROR_LENGTH_MAX, queueKeys } from '#common/recipes/queue.js';
 import { CALLS_MAX, pipeline } from '../core/pipeline.js';
 import {
+  countUnder,
   type ErrorGroup,
   type JobInfo,
   type QueueConsumer,
@@ -21,6 +22,8 @@ import type { Recipe, Scope } from './recipes.js';
 export interface QueueInfo {
   readonly name: string;
   readonly stats: QueueStats;
+  /** The number of its schedules. */
+  readonly schedules: number;
 }
 
 export interface QueueDetails extends QueueInfo {
@@ -57,11 +60,12 @@ export const queues: Recipe<QueueInfo> = {
   ...QUEUE_LAYOUT,
   async read(scope, name) {
     const stats = await (await queueOf(scope, name)).stats();
-    if (Object.values(stats).some((count) => count > 0)) return { name, stats };
+    const info = { name, stats, schedules: await countUnder(scope, queueKeys(name).schedules) };
+    if (info.schedules > 0 || Object.values(stats).some((count) => count > 0)) return info;
     // An empty queue keeps only this key.
     const depth = singleKey(Buffer.from(queueKeys(name).depth));
     const { count } = await readRange(scope.admin, depth, { namespace: scope.namespace, countOnly: true });
-    return count === 0 ? undefined : { name, stats };
+    return count === 0 ? undefined : info;
   },
 };
 

@@ -2,11 +2,14 @@
 import type { Client, PastRun, ScheduleInfo } from '@quorate/client';
 import { clientNameIn } from '#common/client-name.js';
 import { SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
+import { isScheduleName, scheduleOf } from '#common/recipes/schedule-keys.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
 import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { oneLine } from '#common/control-characters.js';
 import type { ClusterAccess } from './cluster.js';
 import { readGrants, splitFullName } from './grants.js';
+import { listDir, type Listing } from './key-tree.js';
+import { readRange } from './keys.js';
 import { hasNames, scanNamespaces } from './namespaces.js';
 import { prefixRange, singleKey, type WireRange } from './ranges.js';
 
@@ -25,29 +28,103 @@ export interface ScheduleList {
   readonly gap: string | undefined;
 }
 
+/** Selects `limit` of the schedules whose name contains `search`, after skipping the first `offset`. */
+export interface SchedulePage {
+  readonly search: string;
+  readonly offset: number;
+  readonly limit: number;
+}
+
+/** The most children that the Keyspace service returns in one response. */
+const PAGE_NAMES = 1_000;
+const INTERVAL_UNITS = [
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1_000],
+] as const;
+
+/** Returns the rule or the interval of a schedule. Undefined for a task of `clusterCron`. */
+export function timingText({
+  rule,
+  every,
+}: {
+  readonly rule?: string | undefined;
+  readonly every?: number | undefined;
+}): string | undefined {
+  if (every === undefined) return rule;
+  const [unit, ms] = INTERVAL_UNITS.find(([, size]) => every % size === 0) ?? ['ms', 1];
+  return `every ${every / ms}${unit}`;
+}
+
 /** Lists the schedules of the selected namespace, or of every namespace if none is selected. */
 export async function listSchedules(
   cluster: ClusterAccess,
   onProgress?: (count: number) => void,
 ): Promise<ScheduleList> {
-  if (cluster.namespace !== '') return { schedules: await listNamespace(cluster, cluster.namespace), gap: undefined };
-  const scan = await scanNamespaces(cluster.admin, SCHEDULE_LAYOUT).catch(ignore('PERMISSION_DENIED'));
-  if (scan === undefined)
-    return { schedules: await listNamespace(cluster, ''), gap: 'this user may not read all keys' };
   let count = 0;
-  // Listing needs permission for a namespace's whole directory.
-  const readable = (namespace: string): Promise<readonly ListedSchedule[] | undefined> =>
-    listNamespace(cluster, namespace).catch(hasNames(scan) ? ignore('PERMISSION_DENIED') : undefined);
+  return inNamespaces(cluster, LARGE_CALLS_MAX, async (namespace, prefix) => {
+    const listed = await listNamespace(cluster, namespace);
+    onProgress?.((count += listed.length));
+    return listed.map((info) => ({ ...info, name: prefix + info.name }));
+  });
+}
+
+/** Returns a part of the result of `listSchedules`. Of the schedules before that part, it reads only the names. */
+export async function readSchedulePage(
+  cluster: ClusterAccess,
+  { search, offset, limit }: SchedulePage,
+): Promise<ScheduleList & { readonly more: boolean }> {
+  const end = offset + limit;
+  let matches = 0;
+  const { schedules, gap } = await inNamespaces(cluster, 1, async (namespace, prefix) => {
+    if (matches > end) return [];
+    const names: string[] = [];
+    for await (const name of namesIn(cluster, namespace)) {
+      if (!(prefix + name).includes(search)) continue;
+      if ((matches += 1) > end) break;
+      if (matches > offset) names.push(name);
+    }
+    const infos = names.length === 0 ? [] : await schedulesIn(cluster, namespace, names);
+    return pipeline(infos, LARGE_CALLS_MAX, async (info) => ({
+      ...info,
+      name: prefix + info.name,
+      currentRun: await readCurrentRun(cluster, namespace, info.name),
+    }));
+  });
+  return { schedules, gap, more: matches > end };
+}
+
+/** Calls `list` for the selected namespace, or else for each one. `prefix` turns a name into the name to display. */
+async function inNamespaces(
+  cluster: ClusterAccess,
+  concurrency: number,
+  list: (namespace: string, prefix: string) => Promise<readonly ListedSchedule[]>,
+): Promise<ScheduleList> {
+  if (cluster.namespace !== '') return { schedules: await list(cluster.namespace, ''), gap: undefined };
+  const scan = await scanNamespaces(cluster.admin, SCHEDULE_LAYOUT).catch(ignore('PERMISSION_DENIED'));
+  if (scan === undefined) return { schedules: await list('', ''), gap: 'this user may not read all keys' };
   let { gap } = scan;
-  const lists = await pipeline(['', ...scan.namespaces], LARGE_CALLS_MAX, async (namespace) => {
+  const lists = await pipeline(['', ...scan.namespaces], concurrency, async (namespace) => {
     const prefix = namespace === '' ? '' : namespace + SCHEDULE_LAYOUT.directory;
-    const listed = await readable(namespace);
+    // Listing needs permission for a namespace's whole directory.
+    const listed = await list(namespace, prefix).catch(hasNames(scan) ? ignore('PERMISSION_DENIED') : undefined);
     if (listed === undefined && scan.names?.has(namespace))
       gap = `this user may not read all of ${oneLine(namespace)}${SCHEDULE_LAYOUT.directory}`;
-    onProgress?.((count += listed?.length ?? 0));
-    return (listed ?? []).map((info) => ({ ...info, name: prefix + info.name }));
+    return listed ?? [];
   });
   return { schedules: lists.flat(), gap };
+}
+
+/** Yields the names of the directories under `cron/`. An application can have created some of them. */
+async function* namesIn({ admin }: ClusterAccess, namespace: string): AsyncGenerator<string> {
+  const directory = Buffer.from(SCHEDULE_LAYOUT.directory);
+  // A listing silently omits what the user may not read, but a count is denied.
+  await readRange(admin, prefixRange(directory), { namespace, countOnly: true });
+  for (let from: Buffer | undefined = directory; from !== undefined; ) {
+    const page: Listing = await listDir({ admin, namespace }, directory, false, { from, limit: PAGE_NAMES });
+    yield* page.children.map(({ path }) => scheduleOf(path.toString()) ?? '').filter(isScheduleName);
+    from = page.next;
+  }
 }
 
 /** Finds a schedule and connects to its namespace. `text` is tried as a plain name, then as a full name. */
@@ -56,8 +133,8 @@ export async function openSchedule(
   text: string,
 ): Promise<{ client: Client; namespace: string; name: string }> {
   const exists = async (namespace: string, name: string): Promise<boolean> =>
-    (await schedulesIn(cluster, namespace).catch(ignore('PERMISSION_DENIED')))?.some((info) => info.name === name) ===
-    true;
+    isScheduleName(name) &&
+    (await schedulesIn(cluster, namespace, [name]).catch(ignore('PERMISSION_DENIED')))?.length === 1;
   const full = cluster.namespace === '' ? splitFullName(text, ['cron']) : undefined;
   if (full && full.namespace !== '' && !(await exists('', text)) && (await exists(full.namespace, full.name))) {
     return { client: await cluster.client({ namespace: full.namespace }), namespace: full.namespace, name: full.name };
@@ -108,10 +185,14 @@ async function listNamespace(cluster: ClusterAccess, namespace: string): Promise
   return schedules.map((info) => ({ ...info, currentRun: runs.get(info.name) }));
 }
 
-async function schedulesIn(cluster: ClusterAccess, namespace: string): Promise<readonly ScheduleInfo[]> {
+async function schedulesIn(
+  cluster: ClusterAccess,
+  namespace: string,
+  names?: readonly string[],
+): Promise<readonly ScheduleInfo[]> {
   const client = cluster.client({ namespace });
   try {
-    return await (await client).schedules.list();
+    return await (await client).schedules.list(names && { names });
   } finally {
     await cluster.release(client);
   }

@@ -176,10 +176,35 @@ limits the whole deletion: after a timeout, run the command again for the rest.`
     load: async () => (await import('../commands/queues.js')).emptyGroup,
   },
   {
+    name: 'queues schedules',
+    args: 'NAME',
+    summary: 'list the schedules of a queue, and why one is postponed',
+    options: [
+      { name: 'limit', value: 'COUNT', summary: 'maximum number of schedules; default 100' },
+      { name: 'from', value: 'ID', summary: 'start the list at this schedule' },
+    ],
+    isRepeatable: true,
+    load: async () => (await import('../commands/queue-schedules.js')).list,
+  },
+  {
+    name: 'queues trigger',
+    args: 'NAME ID',
+    summary: 'add a job of a schedule now',
+    details: 'The due times do not change. The command fails while an earlier job of the schedule waits or runs.',
+    load: async () => (await import('../commands/queue-schedules.js')).trigger,
+  },
+  {
+    name: 'queues unschedule',
+    args: 'NAME ID',
+    summary: 'delete a schedule of a queue',
+    details: 'A job that the schedule has already added stays.',
+    load: async () => (await import('../commands/queue-schedules.js')).remove,
+  },
+  {
     name: 'queues remove',
     aliases: ['queues rm'],
     args: 'NAME',
-    summary: 'delete a queue with all its jobs and dead letters',
+    summary: 'delete a queue with all its jobs, dead letters and schedules',
     details: `Active jobs can no longer be acknowledged. Stop the producers and consumers first: any that still
 run create the queue again.`,
     load: async () => (await import('../commands/queues.js')).remove,

@@ -218,6 +218,13 @@ groups:
         annotations:
           summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has queues with waiting jobs and no consumer: {{ $value }}."
           description: "`quoratectl doctor` names the queues. Start a consumer, or remove a queue that is no longer used."
+      - alert: QuorateQueueSchedulesOverdue
+        expr: max by (namespace, job) (quorate_work_stuck{problem="queue-schedules-overdue"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has queues with overdue schedules: {{ $value }}."
+          description: "`quoratectl doctor` names the schedules and why they add no job."
       - alert: QuorateFeedStalled
         expr: max by (namespace, job) (quorate_work_stuck{problem="feed-stalled"}) > 0
         for: 5m

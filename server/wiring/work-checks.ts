@@ -1,5 +1,6 @@
 /** Connects the checks for stuck work to the lock statistics, the log, the event log and the peers. */
 import { itemId } from '#common/platform/item-id.js';
+import { scheduledJobStart as jobStart } from '#common/platform/scheduled-job-start.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
 import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import { BlockedLocks } from '../member/work/blocked-locks.js';
@@ -53,5 +54,9 @@ export function createWorkChecks(
     onFailing: (items) => diagnosis.itemsFailing(items),
   });
   const remembered = () => [...blockedLocks.problems(), ...outcomes.problems(), ...workSets.problems()];
-  return { work: new WorkMonitor({ node, recipes, times, clock, itemId, lostRuns, remembered }), outcomes, workSets };
+  return {
+    work: new WorkMonitor({ node, recipes, times, clock, itemId, jobStart, lostRuns, remembered }),
+    outcomes,
+    workSets,
+  };
 }

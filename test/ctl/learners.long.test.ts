@@ -79,6 +79,9 @@ queues release mail running
 queues cancel mail a3
 queues group hooks acme
 queues cancel-group hooks acme
+queues schedules reports
+queues trigger reports acme
+queues unschedule reports old1
 queues remove old1
 feeds list
 feeds show search
@@ -145,6 +148,7 @@ async function storeObjects(client: Client, voter: RunningServer): Promise<Recor
   await fixtures.storeWorkSet(client);
   await fixtures.storeQueues(client);
   await fixtures.storeQueueGroups(client);
+  await fixtures.storeQueueSchedules(client);
   await fixtures.startFeeds(client, voter);
   await fixtures.begunTerm(client);
   const { token } = await client.mutex('held').acquire(fixtures.unrenewed);

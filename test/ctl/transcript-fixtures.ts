@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect } from '../../client/index.js';
+import { encodeSchedule, schedulePlace, type StoredSchedule } from '../../common/recipes/queue-schedules.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 
 /** A TTL that outlasts any test, even on a busy machine. */
@@ -102,6 +103,18 @@ export async function storeQueueGroups(client: Client): Promise<void> {
   await client.kv.put('queue/hooks/limit', '5');
   for (const group of ['acme', 'old1', 'old2', 'old3'])
     for (const id of [`${group}-a`, `${group}-b`]) await queue.add(id, { id, group });
+}
+
+/** Stores schedules with a fixed due time. */
+export async function storeQueueSchedules(client: Client): Promise<void> {
+  const rest = { maxDepth: 100, maxGroupDepth: 100, lastAt: 0, payload: Buffer.from('"job"') };
+  const store = (id: string, timing: StoredSchedule['timing'], groupId?: string) =>
+    client.kv.put(
+      `queue/reports/${schedulePlace(id, Date.UTC(2100, 0))}1`,
+      encodeSchedule({ timing, groupId, ...rest }),
+    );
+  await store('acme', { rule: '0 9 * * *', timezone: 'Asia/Tokyo', dayFields: 'both' }, 'acme');
+  for (const id of ['old1', 'old2', 'old3']) await store(id, { every: 5_400_000 });
 }
 
 /** Stores three cursors, and runs a consumer of the feed `search` until the test ends. */

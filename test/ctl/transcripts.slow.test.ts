@@ -19,6 +19,7 @@ import {
   storePartitions,
   storeQueueGroups,
   storeQueues,
+  storeQueueSchedules,
   storeSchedules,
   storeServices,
   storeWorkSet,
@@ -448,6 +449,17 @@ it('quoratectl commands for the groups of a queue match their output snapshot', 
   await text.one('queues find hooks acme-b');
   await text.one('queues dead hooks');
   await text.matches('queue-groups');
+});
+
+it('quoratectl commands for the schedules of a queue match their output snapshot', async () => {
+  await storeQueueSchedules(client);
+  const text = transcript(true);
+  await text.all('queues schedules reports --limit 2');
+  await text.all('queues trigger reports old{}');
+  await text.one('queues trigger reports old1');
+  await text.all('queues unschedule reports old{}');
+  await text.one('queues unschedule reports old1');
+  await text.matches('queue-schedules');
 });
 
 it('every quoratectl command has an output snapshot or its own test suite', () => {

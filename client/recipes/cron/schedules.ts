@@ -1,4 +1,13 @@
-import { END, keyAfterPrefix, ROOT, ScheduleKeys, scheduleOf, slotText } from '#common/recipes/schedule-keys.js';
+import {
+  END,
+  isScheduleName,
+  keyAfterPrefix,
+  ROOT,
+  SCHEDULE_NAME_BYTES_MAX,
+  ScheduleKeys,
+  scheduleOf,
+  slotText,
+} from '#common/recipes/schedule-keys.js';
 import { lastFrom, type RunState } from '#common/recipes/schedule-records.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -6,7 +15,9 @@ import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { checkObject } from '../../core/argument-types.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { invalid } from '../../core/numbers.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { KeyValue } from '../../wire/key-value.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
@@ -62,6 +73,9 @@ export interface ScheduleInfo {
   readonly failures: number;
 }
 
+const LIST_OPTIONS = { names: true, ...CALL_OPTIONS } as const;
+const PAGE_KEYS = 1_000;
+
 const CLUSTER_CRON_OPTIONS = {
   name: true,
   timezone: true,
@@ -98,23 +112,20 @@ export class Schedules {
     this.#deps = deps;
   }
 
-  /** Returns all schedules in the cluster, in the order of their keys. */
-  async list(options: CallOptions = {}): Promise<readonly ScheduleInfo[]> {
-    checkOptions('schedules.list', options, CALL_OPTIONS);
-    const { kv } = this.#deps;
-    const left = this.#shareTimeout(options);
+  /** Returns all schedules in the order of their keys, or those of `names` that exist. */
+  async list(options: CallOptions & { readonly names?: readonly string[] } = {}): Promise<readonly ScheduleInfo[]> {
+    checkOptions('schedules.list', options, LIST_OPTIONS);
+    const { names, ...call } = options;
+    const left = this.#shareTimeout(call);
+    if (names === undefined) return this.#listAll(left);
+    if (!Array.isArray(names)) throw invalid('names must be an array of the names of schedules', names);
+    for (const name of names) checkName(name);
     const infos: ScheduleInfo[] = [];
-    // Jump from one schedule's prefix to the next, to avoid listing the long histories in between.
-    for (let start: string | Uint8Array = ROOT; ; ) {
-      const { entries }: RangeResult = await kv.list({ start, end: END }, { ...left(), limit: 1, keysOnly: true });
-      const [first] = entries;
-      if (first === undefined) return infos;
-      const name = scheduleOf(first.key);
-      start = keyAfterPrefix(first.keyBytes);
-      const isSchedulePrefix = name !== undefined && first.key.startsWith(ScheduleKeys.of(name).prefix);
-      const info = isSchedulePrefix ? await this.#info(name, left()) : undefined;
-      if (info !== undefined) infos.push(info);
+    for (const name of names) {
+      const { entries } = await this.#deps.kv.list({ prefix: ScheduleKeys.of(name).prefix }, left());
+      infos.push(...summariesOf(entries));
     }
+    return infos;
   }
 
   /** Returns the retained runs of a schedule, newest first. The list is empty if the schedule does not exist. */
@@ -233,24 +244,59 @@ export class Schedules {
     return item;
   }
 
-  /** Returns the summary of a schedule, or undefined if the keys under its prefix are not schedule records. */
-  async #info(name: string, options: CallOptions): Promise<ScheduleInfo | undefined> {
-    const keys = ScheduleKeys.of(name);
-    const { entries } = await this.#deps.kv.list({ prefix: keys.prefix }, options);
-    const byKey = new Map(entries.map((kv) => [kv.key, kv]));
-    const { spec, last } = readScheduleState(byKey, keys);
-    if (!scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;
-    const runs = pastRuns(byKey, keys);
-    return {
-      name,
-      rule: spec?.rule,
-      timezone: spec?.timezone,
-      ...(spec?.every !== undefined && { every: spec.every }),
-      next: last?.next === undefined ? undefined : new Date(last.next),
-      lastRun: runs[0],
-      failures: runs.filter(({ state }) => state === 'failed' || state === 'lost').length,
-    };
+  /** Reads the keys of each schedule in one request, so that a run and its `live` key agree. */
+  async #listAll(left: TimeLeft): Promise<readonly ScheduleInfo[]> {
+    const { kv } = this.#deps;
+    const infos: ScheduleInfo[] = [];
+    let start: string | Uint8Array = ROOT;
+    for (;;) {
+      // Only keys are read first, because an application can store large values here.
+      const page: RangeResult = await kv.list({ start, end: END }, { ...left(), limit: PAGE_KEYS, keysOnly: true });
+      const last = page.entries.at(-1);
+      if (last === undefined) return infos;
+      const names = new Set(page.entries.flatMap(({ key }) => scheduleOf(key) ?? []));
+      const end = keyAfterPrefix(last.keyBytes);
+      const found = await kv.list({ start, end }, left()).then(
+        ({ entries }) => summariesOf(entries),
+        (error: unknown) => {
+          if (!isQuorateError(error, 'RESPONSE_TOO_LARGE')) throw error;
+          return this.list({ ...left(), names: [...names].filter(isScheduleName) });
+        },
+      );
+      infos.push(...found);
+      start = end;
+    }
   }
+}
+
+/** Returns the summaries of the schedules that have all their keys in `entries`. */
+function summariesOf(entries: readonly KeyValue[]): readonly ScheduleInfo[] {
+  const byName = new Map<string, KeyValue[]>();
+  for (const kv of entries) {
+    const name = scheduleOf(kv.key);
+    if (name === undefined) continue;
+    if (!byName.has(name)) byName.set(name, []);
+    byName.get(name)?.push(kv);
+  }
+  return [...byName].flatMap(([name, own]) => summaryOf(name, own) ?? []);
+}
+
+/** Returns undefined if the keys under the schedule's prefix are not schedule records. */
+function summaryOf(name: string, entries: readonly KeyValue[]): ScheduleInfo | undefined {
+  const keys = ScheduleKeys.of(name);
+  const byKey = new Map(entries.map((kv) => [kv.key, kv]));
+  const { spec, last } = readScheduleState(byKey, keys);
+  if (spec === undefined && !scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;
+  const runs = pastRuns(byKey, keys);
+  return {
+    name,
+    rule: spec?.rule,
+    timezone: spec?.timezone,
+    ...(spec?.every !== undefined && { every: spec.every }),
+    next: last?.next === undefined ? undefined : new Date(last.next),
+    lastRun: runs[0],
+    failures: runs.filter(({ state }) => state === 'failed' || state === 'lost').length,
+  };
 }
 
 function pastRuns(byKey: Parameters<typeof newestRuns>[0], keys: ScheduleKeys): readonly PastRun[] {
@@ -268,10 +314,8 @@ function pastRuns(byKey: Parameters<typeof newestRuns>[0], keys: ScheduleKeys): 
   }));
 }
 
-const NAME_BYTES_MAX = 512;
-
 function checkName(name: unknown): asserts name is string {
-  if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return;
+  if (typeof name === 'string' && isScheduleName(name)) return;
   const actual = typeof name === 'string' ? `${Buffer.byteLength(name)} bytes` : String(name);
-  throw invalidArgument(`a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${actual}`);
+  throw invalidArgument(`a schedule needs a name of 1 to ${SCHEDULE_NAME_BYTES_MAX} bytes, not ${actual}`);
 }

@@ -152,12 +152,13 @@ export class QueueJobs {
     checkName('the ID of a job', id);
     const { active, dead, delayed, ready, waiting } = this.#store.keys;
     const left = this.#store.timeLeft(options);
+    const letter = `${dead}${id}/`;
     if (state === 'dead') {
       // The key of a dead letter has its ID, even if its value is no job.
       const replaceLetter: Replace = (job, ...rest) => replace({ ...job, id }, ...rest);
-      return this.#replace([`${dead}${id}/`], () => true, replaceLetter, left);
+      return this.#replace([letter], () => true, replaceLetter, left);
     }
-    const places = state === 'active' ? [active] : [active, dead, delayed, ready, waiting];
+    const places = state === 'active' ? [active] : [active, letter, delayed, ready, waiting];
     return this.#replace(places, (job) => job.id === id, replace, left);
   }
 

@@ -108,6 +108,15 @@ const KINDS: Readonly<Record<string, Kind>> = {
       advice: `${suggest('queues group', [name, items[0]?.name ?? 'GROUP'])} shows the job that the others wait for. A group runs one job at a time, so more consumers help only if that job waits for a consumer`,
     }),
   },
+  'queue-schedules-overdue': {
+    subject: 'queue',
+    describe: ({ name, short, count, age, items }) => ({
+      headline: `queue ${short} has ${pluralize(count, 'overdue schedule')}`,
+      what: `${pluralize(count, 'schedule')} of the queue ${name} ${count === 1 ? 'has' : 'have'} been due for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted), count)}`,
+      effect: 'these schedules add no job until the cause is resolved',
+      advice: `${suggest('queues schedules', [name])} lists each schedule with its cause. Start a consumer, or retry or discard the dead letters. If a schedule is no longer used: ${suggest('queues unschedule', [name, 'ID'])}`,
+    }),
+  },
   'feed-stalled': {
     subject: 'feed',
     describe: ({ name, short, client, age }) => ({

@@ -22,7 +22,7 @@ const NAMED_GROUPS_MAX = 20;
 const BACKLOG = { jobs: 1_000, ms: 60_000 } as const;
 
 /** Yields to the event loop if necessary. Resolves with false if the check must end. */
-type Pause = () => Promise<boolean>;
+export type Pause = () => Promise<boolean>;
 
 interface Group {
   readonly id: ByteString;
@@ -82,7 +82,11 @@ async function backlogs(state: WorkState, keys: QueueKeys, pause: Pause): Promis
 }
 
 /** Returns the dead letter that blocks a group, if there is one. */
-function deadHeadOf({ machine: { keyIndex } }: WorkState, keys: QueueKeys, id: ByteString): KeyValue | undefined {
+export function deadHeadOf(
+  { machine: { keyIndex } }: WorkState,
+  keys: QueueKeys,
+  id: ByteString,
+): KeyValue | undefined {
   const head = keys.prefix + (keyIndex.live(keys.heads + id)?.value ?? '');
   return head.startsWith(keys.dead) ? keyIndex.live(head) : undefined;
 }

@@ -1,11 +1,18 @@
 /** Checks a work queue for dead letters, and for jobs without a consumer. */
 import { GROUP_CONSUMER_START } from '#common/recipes/queue-groups.js';
 import { decodeJobHeader, DUE_DIGITS, formatDueTime, type QueueKeys } from '#common/recipes/queue.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
-import { countUnder, keysUnder, type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.js';
+import {
+  changedWithin,
+  countUnder,
+  keysUnder,
+  type Problem,
+  recordOf,
+  shortened,
+  STUCK_MS,
+  type WorkState,
+} from './work-state.js';
 
 const DUE_TIME = new RegExp(`^\\d{${DUE_DIGITS}}`);
-const FORMER_CONSUMERS_MAX = 1_000;
 /** A queue with more consumers is assumed to have one that supports groups. */
 const INSPECTED_CONSUMERS_MAX = 1_000;
 const OLD_CONSUMERS = 'its consumers are older than 0.11.0, and get no job of a queue with groups or a limit';
@@ -39,7 +46,8 @@ function unconsumed(state: WorkState, keys: QueueKeys, now: number): readonly Pr
         : state.ageOf(modRevision),
     );
   const ageMs = ages.reduce((a, b) => Math.max(a, b), 0);
-  if (ageMs < STUCK_MS || hasJustLostConsumer(state, keys)) return [];
+  // A queue with a backlog has old jobs even if its consumer is only restarting.
+  if (ageMs < STUCK_MS || changedWithin(state, keys.consumers, STUCK_MS)) return [];
   const due = { key: delayed, rangeEnd: delayed + formatDueTime(Math.floor(now)) };
   const dueCount = state.machine.keyIndex.countLive(due);
   const count = [...places, waiting].reduce((sum, place) => sum + countUnder(state, place), dueCount);
@@ -53,15 +61,4 @@ function excludesAllConsumers(state: WorkState, keys: QueueKeys): boolean {
   const consumers = keysUnder(state, keys.consumers, INSPECTED_CONSUMERS_MAX + 1);
   if (consumers.length > INSPECTED_CONSUMERS_MAX) return false;
   return !consumers.some(({ value }) => value.startsWith(GROUP_CONSUMER_START));
-}
-
-/** A queue with a backlog has old jobs even if its consumer is only restarting. */
-function hasJustLostConsumer({ machine, ageOf }: WorkState, keys: QueueKeys): boolean {
-  const { rangeEnd } = prefixKeyRange(keys.consumers);
-  let leftAt = 0;
-  machine.keyIndex.keys.scan(keys.consumers, rangeEnd, FORMER_CONSUMERS_MAX, ({ modRevision }) => {
-    leftAt = Math.max(leftAt, modRevision);
-    return true;
-  });
-  return leftAt > 0 && ageOf(leftAt) < STUCK_MS;
 }

@@ -23,6 +23,7 @@ import { FeedCheck } from './feed-check.js';
 import { checkGroups } from './group-check.js';
 import { checkPartitions } from './partitions-check.js';
 import { checkQueue } from './queue-check.js';
+import { checkQueueSchedules, type ScheduleSearch } from './queue-schedule-check.js';
 import { checkSchedule, type Losses } from './schedule-check.js';
 import { type ItemId, SEARCHED_KEYS_MAX, UnownedItems } from './unowned-items.js';
 import { countUnder, type Problem, type StuckWork, type WorkState, writersMayRead } from './work-state.js';
@@ -37,6 +38,7 @@ export interface WorkMonitorDeps {
   readonly times: Pick<RevisionTimes, 'ageOf'>;
   readonly clock: Clock;
   readonly itemId: ItemId;
+  readonly jobStart: ScheduleSearch['jobStart'];
   readonly lostRuns: Losses;
   /** The problems that leave no trace in the state, and that the member has remembered. Default: none. */
   readonly remembered?: () => readonly StuckWork[];
@@ -117,7 +119,12 @@ export class WorkMonitor {
         const keys = queueKeys(name, namespace);
         for (const place of JOB_STATES) jobs[place] += countUnder(state, keys[place]);
         jobs.ready += countUnder(state, keys.waiting);
-        return [...checkQueue(state, keys, clock.wallTime()), ...(await checkGroups(state, keys, search.pause))];
+        const now = clock.wallTime();
+        return [
+          ...checkQueue(state, keys, now),
+          ...(await checkGroups(state, keys, search.pause)),
+          ...(await checkQueueSchedules(state, keys, { now, pause: search.pause, jobStart: this.#deps.jobStart })),
+        ];
       },
     };
     const stuck = feed === undefined ? withoutKeys() : [];

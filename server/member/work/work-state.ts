@@ -16,6 +16,7 @@ export const PROBLEM_CODES = [
   'no-consumer',
   'groups-blocked',
   'group-backlog',
+  'queue-schedules-overdue',
   'feed-stalled',
   'partitions-unowned',
   'partitions-failing',
@@ -75,9 +76,20 @@ export interface WorkState {
 /** Limits what a check parses and returns, because any program can write to the keys of a recipe. */
 const RECORD_BYTES_MAX = 16 * 1024;
 const TEXT_LENGTH_MAX = 500;
+const CHANGED_KEYS_MAX = 1_000;
 
 export function countUnder({ machine }: Pick<WorkState, 'machine'>, prefix: ByteString): number {
   return machine.keyIndex.countLive(prefixKeyRange(prefix));
+}
+
+/** Whether one of the first keys under `prefix` was written or deleted in the last `ms`. */
+export function changedWithin({ machine, ageOf }: WorkState, prefix: ByteString, ms: number): boolean {
+  let changedAt = 0;
+  machine.keyIndex.keys.scan(prefix, prefixKeyRange(prefix).rangeEnd, CHANGED_KEYS_MAX, ({ modRevision }) => {
+    changedAt = Math.max(changedAt, modRevision);
+    return true;
+  });
+  return changedAt > 0 && ageOf(changedAt) < ms;
 }
 
 /** Whether every user who could have named the keys may read them. Others could otherwise learn whether a key exists. */

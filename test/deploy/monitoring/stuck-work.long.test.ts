@@ -12,6 +12,7 @@ const ALERTS: Readonly<Record<(typeof ALERTING_CODES)[number], string>> = {
   'dead-letters': 'QuorateDeadLetters',
   'no-consumer': 'QuorateQueueWithoutConsumer',
   'groups-blocked': 'QuorateGroupsBlocked',
+  'queue-schedules-overdue': 'QuorateQueueSchedulesOverdue',
   'feed-stalled': 'QuorateFeedStalled',
   'partitions-unowned': 'QuoratePartitionsUnowned',
   'partitions-failing': 'QuoratePartitionsFailing',

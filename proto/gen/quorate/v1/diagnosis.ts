@@ -443,6 +443,7 @@ export interface StuckWork {
    *   no-consumer         `count` jobs could run, but their queue has no consumer that can get them
    *   groups-blocked      dead letters block `count` groups of a queue
    *   group-backlog       `count` jobs wait in deep groups of a queue
+   *   queue-schedules-overdue  `count` schedules of a queue add no job. The error of each item is the reason
    *   feed-stalled        changes wait for a feed whose cursor does not advance
    *   partitions-unowned  `count` partitions of a set have no owner
    *   partitions-failing  the runs of `count` partitions of a set keep failing
@@ -499,7 +500,7 @@ export interface StuckWork {
 
 /** One of the partitions or items that a problem concerns. */
 export interface StuckItem {
-  /** The number of the partition in decimal, the ID of the item as in the set's keys, or the percent-encoded group. */
+  /** The number of the partition in decimal, the ID of the item as in the set's keys, or the percent-encoded group or schedule. */
   name: Buffer;
   /** The number of its failed runs in a row, of its stalls, or of the attempts of the job that blocks the group. */
   failures: number;

@@ -1,5 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { itemId } from '../../../../common/platform/item-id.js';
+import { scheduledJobStart } from '../../../../common/platform/scheduled-job-start.js';
+import { encodeSchedule, schedulePlace } from '../../../../common/recipes/queue-schedules.js';
 import { encodeJob } from '../../../../common/recipes/queue.js';
 import { REPORTS_MAX, WorkMonitor } from '../../../../server/member/work/work-monitor.js';
 import { RecipeIndex } from '../../../../server/member/recipe-index.js';
@@ -21,6 +23,7 @@ async function monitorOf(keys: Readonly<Record<string, string>>, isServing = tru
     times: { ageOf: (at) => (at === Infinity ? 0 : 60_000) },
     clock: systemClock,
     itemId,
+    jobStart: scheduledJobStart,
   });
 }
 
@@ -57,6 +60,22 @@ it('WorkMonitor continues the search for a change in a large prefix with the nex
   const monitor = await monitorOf({ ...many('p/', 10_500), 'feed/f/cursor': cursorAt(10_501), 'p/z': '' });
   expect((await monitor.report()).stuck).toEqual([]);
   expect((await monitor.report()).stuck).toMatchObject([{ code: 'feed-stalled' }]);
+});
+
+it('WorkMonitor finds the overdue one among many schedules that have just become due, or wait for their job', async () => {
+  const limits = { maxDepth: 100_000, maxGroupDepth: 1, lastAt: 0 };
+  const stored = encodeSchedule({ timing: { every: 1_000 }, groupId: undefined, ...limits, payload: Buffer.alloc(0) });
+  const keys: Record<string, string> = { 'queue/q/consumers/1': '' };
+  const add = (id: string, lateMs: number): void =>
+    void (keys[`queue/q/${schedulePlace(id, Date.now() - lateMs)}1`] = stored.toString());
+  for (let index = 0; index < 2_500; index += 1) {
+    add(`due${index}`, 0);
+    add(`busy${index}`, 100_000);
+    keys[`queue/q/ids/${scheduledJobStart(`busy${index}`)}1`] = '';
+  }
+  add('last', 200_000);
+  const { stuck } = await (await monitorOf(keys)).report();
+  expect(stuck).toMatchObject([{ code: 'queue-schedules-overdue', count: 1, items: [{ item: 'last' }] }]);
 });
 
 it('WorkMonitor rejects more than 1,000 revisions', async () => {

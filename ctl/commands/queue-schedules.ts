@@ -1,0 +1,40 @@
+/** `queues schedules`, `queues trigger` and `queues unschedule`. */
+import { oneLine } from '#common/control-characters.js';
+import { readQueueSchedules, removeQueueSchedule, triggerQueueSchedule } from '../inspect/queue-schedules.js';
+import { queues } from '../inspect/queues.js';
+import { timingText } from '../inspect/schedules.js';
+import { doneView, listView } from '../output/view.js';
+import type { Command } from './command.js';
+import { namedCommand } from './recipes.js';
+
+const DEFAULT_LIMIT = 100;
+
+export const list: Command = namedCommand(queues, async (queue, scope, { opts, output }) => {
+  const limit = opts.number('limit', 1) ?? DEFAULT_LIMIT;
+  const { schedules, next } = await readQueueSchedules(scope, queue, limit, opts.text('from'));
+  if (next !== undefined)
+    output.note(`showing ${limit} of ${queue.schedules} schedules: continue with --from ${JSON.stringify(next)}`);
+  return listView({
+    rows: schedules,
+    columns: [
+      { title: 'ID', of: ({ id }) => id },
+      { title: 'RULE', of: timingText },
+      { title: 'ZONE', of: ({ timezone }) => timezone },
+      { title: 'GROUP', of: ({ group }) => group },
+      { title: 'NEXT', of: (schedule) => schedule.next?.toISOString() ?? 'never' },
+      { title: 'POSTPONED', of: ({ reason }) => reason },
+    ],
+    raw: ({ id }) => id,
+    none: 'no schedules',
+  });
+});
+
+export const trigger: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''] }) => {
+  const job = await triggerQueueSchedule(scope, name, id);
+  return doneView(oneLine(`added the job ${job} to ${name}`), { job }, job);
+});
+
+export const remove: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''] }) => {
+  await removeQueueSchedule(scope, name, id);
+  return doneView(oneLine(`removed the schedule ${id} of ${name}`), { removed: id });
+});
