@@ -1,6 +1,6 @@
 /** The schedules of a queue and long lists of cron schedules, in `quoratectl`, the console and the metrics. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { put } from '../../client/index.js';
+import { put, QuorateError } from '../../client/index.js';
 import { DELAY_TEXTS } from '../../common/recipes/schedule-delays.js';
 import { lastText } from '../../common/recipes/schedule-records.js';
 import { requirePeer } from '../harness/etcd.js';
@@ -112,3 +112,17 @@ it.runIf(requirePeer('quorate'))('a long list of cron schedules is read in pages
   });
   expect(JSON.stringify(await screen('schedule', { name: 'shop/cron/a/1399' }))).toMatch(/Run now.*every 90m/);
 });
+
+it.runIf(requirePeer('quorate'))(
+  'cron schedules are listed one by one if a page exceeds the response limit',
+  async () => {
+    const { app } = await start();
+    for (const one of ['a', 'b']) await app.cron(one, { every: 3_600_000 }, () => undefined);
+    await expect.poll(() => app.schedules.list()).toHaveLength(2);
+    const list = app.kv.list.bind(app.kv);
+    const spy = vi.spyOn(app.kv, 'list').mockImplementationOnce(list);
+    spy.mockRejectedValueOnce(new QuorateError('RESPONSE_TOO_LARGE', { detail: 'too large' }));
+    expect(await app.schedules.list()).toMatchObject([{ name: 'a' }, { name: 'b' }]);
+    expect(spy).toHaveBeenCalledWith({ prefix: 'cron/b/' }, expect.anything());
+  },
+);
