@@ -3,6 +3,7 @@ import {
   ITEM_STATES,
   type ItemInfo,
   shownKey,
+  waitText,
   withRecipe,
   workSetDetails,
   workSets as summaries,
@@ -26,10 +27,11 @@ export const workSets = listView(summaries, {
   detail: 'work-set',
   example: "await workSet(client, 'connectors', { prefix: 'tenants/', value: schema }).run(async (item) => {})",
   columns: {
-    Prefix: ({ prefix }) => code(prefix),
+    Prefix: ({ prefix }) => prefix && code(prefix),
     Items: ({ items }) => items,
     Workers: ({ workers }) => workers,
-    Failing: ({ failing }) => problems(failing),
+    Failing: ({ failing, invalid }) => problems(failing - invalid),
+    Invalid: ({ invalid }) => problems(invalid),
     Unowned: ({ unowned }) => unowned && problems(unowned),
   },
 });
@@ -90,6 +92,7 @@ function itemTable(request: Request, items: readonly ItemInfo[]): Block {
       State: (item) => state(TONES[item.state], item.state),
       Owner: ({ owner = '' }) => clientLink(owner),
       Failures: ({ failures }) => failures,
+      'Waits until': waitText,
       Error: ({ error }) => error && code(error),
     },
   });

@@ -1,20 +1,23 @@
 /** `work-sets list`, `work-sets show` and `work-sets release`. */
-import { itemId } from '#common/platform/item-id.js';
+import { oneLine } from '#common/control-characters.js';
+import { ITEM_STATES } from '#common/recipes/item-state.js';
 import { workSetPrefix } from '#common/recipes/work-sets.js';
 import { Failure } from '../core/failure.js';
+import type { Scope } from '../inspect/recipes.js';
 import { releaseOwner } from '../inspect/sets.js';
 import {
-  ITEM_STATES,
   type ItemInfo,
   shownKey,
+  waitText,
   type WorkSetDetails,
   workSetDetails,
+  workSetItem,
   workSets,
   type WorkSetWorker,
 } from '../inspect/work-sets.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { jsonBytes } from '../output/text.js';
-import { rawLines, type View } from '../output/view.js';
+import { doneView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
 import { listCommand, namedCommand, releasedView } from './recipes.js';
 
@@ -22,7 +25,8 @@ export const list: Command = listCommand(workSets, [
   { title: 'PREFIX', of: ({ prefix }) => prefix },
   { title: 'ITEMS', of: ({ items }) => items },
   { title: 'WORKERS', of: ({ workers }) => workers },
-  { title: 'FAILING', of: ({ failing }) => failing },
+  { title: 'FAILING', of: ({ failing, invalid }) => failing - invalid },
+  { title: 'INVALID', of: ({ invalid }) => invalid },
   { title: 'UNOWNED', of: ({ unowned }) => unowned },
 ]);
 
@@ -42,31 +46,35 @@ const itemColumns: readonly Column<ItemInfo>[] = [
   { title: 'ERROR', of: ({ error }) => error },
 ];
 
-export const show: Command = namedCommand(workSetDetails, (set, _, { args: [, key] }) =>
-  key === undefined ? setView(set) : itemView(find(set, key)),
-);
+const waitColumn: Column<ItemInfo> = { title: 'WAITS UNTIL', of: waitText };
 
-export const release: Command = namedCommand(workSetDetails, async (set, scope, { args: [, key = ''] }) => {
-  const { name } = set;
-  const item = find(set, key);
+export const show: Command = (call) => {
+  const [, key] = call.args;
+  const command =
+    key === undefined
+      ? namedCommand(workSetDetails, setView)
+      : namedCommand(workSetItem(key), ({ item }) => itemView(item));
+  return command(call);
+};
+
+export const release: Command = (call) => namedCommand(workSetItem(call.args[1] ?? ''), releaseItem)(call);
+
+async function releaseItem(
+  { name, item }: { readonly name: string; readonly item: ItemInfo },
+  scope: Scope,
+): Promise<View> {
   const shown = JSON.stringify(shownKey(item));
   const token = await releaseOwner(scope, workSetPrefix(name), item.id);
-  if (token === undefined) throw new Failure('notFound', `item ${shown} of ${JSON.stringify(name)} has no owner`);
-  return releasedView(`Item ${shown} of ${name}`, { name, key: jsonBytes(item.key), token });
-});
-
-/** Finds an item by its key, or else by its ID. */
-function find({ name, items, gap }: WorkSetDetails, key: string): ItemInfo {
-  const id = itemId(Buffer.from(key));
-  const item = items.find((one) => one.id === id) ?? items.find((one) => one.id === key);
-  if (item !== undefined) return item;
-  const message = `the work set ${JSON.stringify(name)} has no item ${JSON.stringify(shownKey({ id }))}`;
-  throw new Failure('notFound', message, { hint: gap });
+  const json = { name, key: jsonBytes(item.key), token };
+  if (token !== undefined) return releasedView(`Item ${shown} of ${name}`, json);
+  if (item.wait !== undefined) return doneView(oneLine(`Item ${shown} of ${name} no longer waits.`), json);
+  throw new Failure('notFound', `item ${shown} of ${JSON.stringify(name)} has no owner`);
 }
 
 function setView(set: WorkSetDetails): View {
   const { name, prefix, workers, items, gap } = set;
   const rows = items.map(itemJson);
+  const columns = items.some(({ wait }) => wait !== undefined) ? itemColumns.toSpliced(-1, 0, waitColumn) : itemColumns;
   const counts = ITEM_STATES.map((state) => `${items.filter((item) => item.state === state).length} ${state}`);
   const facts = pairs([
     ['name', name],
@@ -81,7 +89,7 @@ function setView(set: WorkSetDetails): View {
       [
         facts,
         workers.length === 0 ? 'no workers' : grid(workerColumns, workers),
-        items.length === 0 ? 'no items' : grid(itemColumns, items),
+        items.length === 0 ? 'no items' : grid(columns, items),
       ].join('\n\n'),
     raw: () => rawLines(items.map(({ key }) => key)),
     note: gap && `the output is incomplete: ${gap}`,
@@ -99,6 +107,7 @@ function itemView(item: ItemInfo): View {
     ['failures', `${failures}`],
     ['error', error],
     ['failed on', failedOn],
+    ['waits until', waitText(item)],
   ]);
   return { json: itemJson(item), text: () => facts, raw: () => `${state}\n` };
 }

@@ -67,4 +67,5 @@ export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
 export { displayedState, openSchedule, readCurrentRun, readSchedulePage, timingText } from './schedules.js';
 export { type ServiceInfo, services } from './services.js';
 export { failuresText, readFailingElections } from './stuck.js';
-export { type ItemInfo, ITEM_STATES, shownKey, workSetDetails, workSets } from './work-sets.js';
+export { ITEM_STATES } from '#common/recipes/item-state.js';
+export { type ItemInfo, shownKey, waitText, workSetDetails, workSets } from './work-sets.js';

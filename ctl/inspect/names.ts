@@ -48,9 +48,13 @@ export async function fetchCompletions(
       }));
     }
     case 'WORK_SET':
-      return (await listRecipe(cluster, workSets)).rows.map(({ name, prefix }) => ({ word: name, meaning: prefix }));
+      return (await listRecipe(cluster, workSets)).rows.map(({ name, prefix = '' }) => ({
+        word: name,
+        meaning: prefix,
+      }));
     case 'ITEM':
       return withRecipe(cluster, workSets, args[0] ?? '', async ({ prefix }, scope) => {
+        if (prefix === undefined) return [];
         const { entries } = await readUnder(scope, prefix + typed, { keysOnly: true, limit: KEYS_MAX });
         return entries.map(({ key }) => ({ word: typed + key.toString(), meaning: '' }));
       });

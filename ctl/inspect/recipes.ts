@@ -30,6 +30,8 @@ export interface Recipe<Info> extends KeyLayout {
   readonly noun: string;
   /** Ends the error for a name that does not exist. */
   readonly missingNote?: string;
+  /** Returns the objects that a member remembers, although they may have no keys. */
+  readonly remembered?: (admin: Admin) => Promise<readonly Readonly<Record<'namespace' | 'name', string>>[]>;
   /** Returns undefined if the name has no keys, or only keys that another program wrote. */
   readonly read: (scope: Scope, name: string) => Promise<Info | undefined>;
 }
@@ -53,14 +55,23 @@ export async function listRecipe<Info>(
       : { namespaces: [], gap: undefined };
   let count = 0;
   let gap = scan === undefined ? 'this user may not read all keys' : scan.gap;
-  const lists = await pipeline([cluster.namespace, ...(scan?.namespaces ?? [])], LARGE_CALLS_MAX, (namespace) =>
+  const remembered = ((await recipe.remembered?.(cluster.admin)) ?? []).filter(
+    ({ namespace, name }) => isName(name) && ['', namespace].includes(cluster.namespace),
+  );
+  const namespaces = new Set([
+    cluster.namespace,
+    ...(scan?.namespaces ?? []),
+    ...remembered.map((one) => one.namespace),
+  ]);
+  const lists = await pipeline([...namespaces], LARGE_CALLS_MAX, (namespace) =>
     withScope(cluster, namespace, async (scope) => {
       const indexed = hasNames(scan) ? (scan.names.get(namespace) ?? []).filter(isName) : undefined;
       const { names, isComplete } =
         indexed === undefined ? await namesIn(scope, recipe.directory) : firstNames(indexed);
       if (!isComplete) gap = `the limit is ${NAMES_MAX} names per namespace`;
       const prefix = namespace === cluster.namespace ? '' : namespace + recipe.directory;
-      return pipeline(names, LARGE_CALLS_MAX, async (name) => {
+      const unlisted = remembered.flatMap((one) => (one.namespace === namespace ? one.name : []));
+      return pipeline([...new Set([...names, ...unlisted])], LARGE_CALLS_MAX, async (name) => {
         const info = await recipe.read(scope, name);
         onProgress?.((count += 1));
         return info === undefined ? [] : [{ ...info, name: prefix + name }];

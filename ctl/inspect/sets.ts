@@ -9,7 +9,7 @@ import {
   type WorkerRecord,
   WORKERS,
 } from '#common/recipes/sets.js';
-import type { ReadOptions } from './keys.js';
+import type { Entry, ReadOptions } from './keys.js';
 import { readUnder, type Scope } from './recipes.js';
 
 export interface SetWorker extends WorkerRecord {
@@ -24,12 +24,16 @@ export interface Owner {
   readonly worker: SetWorker | undefined;
 }
 
+export interface StoredFailure extends ItemFailure {
+  readonly revision: number;
+}
+
 export interface SetKeys {
   /** Oldest first. */
   readonly workers: readonly SetWorker[];
   /** By the number of a partition, or the ID of an item. */
   readonly owners: ReadonlyMap<string, Owner>;
-  readonly failures: ReadonlyMap<string, ItemFailure>;
+  readonly failures: ReadonlyMap<string, StoredFailure>;
   readonly isTruncated: boolean;
   readonly revision: number;
 }
@@ -56,21 +60,29 @@ export async function readSetKeys(scope: Scope, prefix: string, options: ReadOpt
   const { workers, isTruncated, revision } = await readWorkers(scope, prefix);
   const read = (directory: string) => readUnder(scope, prefix + directory, { ...options, revision: BigInt(revision) });
   const [owners, failures] = await Promise.all([read(OWNERS), read(FAILURES)]);
-  const byLease = new Map<string | undefined, SetWorker>(workers.map((worker) => [worker.lease, worker]));
   return {
     workers,
-    owners: new Map(
-      owners.entries.map((kv) => [kv.key.toString(), { token: kv.modRevision, worker: byLease.get(kv.lease) }]),
-    ),
-    failures: new Map(
-      failures.entries.flatMap((kv) => {
-        const failure = decodeFailure(kv.value.toString());
-        return failure === undefined ? [] : [[kv.key.toString(), failure]];
-      }),
-    ),
+    owners: ownersOf(owners.entries, workers),
+    failures: failuresOf(failures.entries),
     isTruncated: isTruncated || owners.more || failures.more,
     revision,
   };
+}
+
+/** The keys of `entries` are relative to `owners/`. */
+export function ownersOf(entries: readonly Entry[], workers: readonly SetWorker[]): SetKeys['owners'] {
+  const byLease = new Map<string | undefined, SetWorker>(workers.map((worker) => [worker.lease, worker]));
+  return new Map(entries.map((kv) => [kv.key.toString(), { token: kv.modRevision, worker: byLease.get(kv.lease) }]));
+}
+
+/** The keys of `entries` are relative to `failures/`. */
+export function failuresOf(entries: readonly Entry[]): SetKeys['failures'] {
+  return new Map(
+    entries.flatMap((kv) => {
+      const failure = decodeFailure(kv.value.toString());
+      return failure === undefined ? [] : [[kv.key.toString(), { ...failure, revision: kv.modRevision }]];
+    }),
+  );
 }
 
 /**

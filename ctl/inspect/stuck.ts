@@ -10,6 +10,7 @@ export interface StuckWork {
   readonly namespace: string;
   readonly name: string;
   readonly count: number;
+  readonly invalid?: number | undefined;
   readonly ageMs: number;
   readonly client: string;
   readonly error: string;
@@ -51,7 +52,7 @@ export async function readFailingElections(admin: Admin, namespace = ''): Promis
   return (report?.work ?? []).filter(({ fullName }) => fullName.indexOf(namespace) === 0);
 }
 
-/** Returns the problems that a member remembers of the work set with this full name. */
+/** Returns the problems that a member remembers of the work set with this full name, or of all if it is empty. */
 export async function readRememberedProblems(admin: Admin, workSet: string): Promise<readonly StuckWork[]> {
   const report = await read(admin, { workSet: Buffer.from(workSet) }, {}).catch(ignore('TOO_MANY_REQUESTS'));
   return (report?.work ?? []).filter(({ code }) => code.startsWith('items-'));

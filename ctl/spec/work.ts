@@ -64,7 +64,8 @@ That is usually the former owner.`,
     aliases: ['work-sets ls'],
     args: '',
     summary: 'list work sets with the number of items and workers',
-    details: 'FAILING includes the items with an invalid value. A set without workers has no keys, and is not listed.',
+    details: `A set whose workers have died, or have left failing items, is listed for a day. In the JSON output,
+"failing" includes the invalid items.`,
     isRepeatable: true,
     load: async () => (await import('../commands/work-sets.js')).list,
   },
@@ -88,7 +89,7 @@ The command reads up to 200,000 items.`,
     summary: 'forcibly release an item',
     details: `The cluster immediately rejects writes fenced with the owner's token, but the owner may keep running
 until it is notified. The item then starts again with a new token, usually on the same worker.
-To stop an item for good, delete its key.`,
+This also ends the wait after a RetryAfterError. To stop an item for good, delete its key.`,
     load: async () => (await import('../commands/work-sets.js')).release,
   },
   {

@@ -53,9 +53,9 @@ export function createWorkChecks(
     failing,
     onFailing: (items) => diagnosis.itemsFailing(items),
   });
-  const remembered = () => [...blockedLocks.problems(), ...outcomes.problems(), ...workSets.problems()];
+  const remembered = () => [...blockedLocks.problems(), ...outcomes.problems()];
   return {
-    work: new WorkMonitor({ node, recipes, times, clock, itemId, jobStart, lostRuns, remembered }),
+    work: new WorkMonitor({ node, recipes, times, clock, itemId, jobStart, lostRuns, remembered, workSets }),
     outcomes,
     workSets,
   };

@@ -4,18 +4,18 @@ import { z } from 'zod';
 import {
   type Client,
   put,
+  RetryAfterError,
   type WorkItem,
   workSet,
   type WorkSetOptions,
   type WorkSetRunOptions,
 } from '../../client/index.js';
-import { encodeWorker, type WorkerRecord } from '../../common/recipes/sets.js';
+import { encodeFailure, encodeWorker, type WorkerRecord } from '../../common/recipes/sets.js';
 import { DiagnosisDefinition } from '../../proto/gen/quorate/v1/diagnosis.js';
-import { WorkOutcome } from '../../proto/gen/quorate/v1/report.js';
 import { aborted } from '../client/fixture.js';
 import { requirePeer } from '../harness/etcd.js';
 import { failWith } from './incidents.js';
-import { hang, inBackground, startTimedMember } from './timed-member.js';
+import { hang, inBackground, startTimedMember, tablesOf } from './timed-member.js';
 
 type Body = (item: WorkItem<number>) => unknown;
 
@@ -108,22 +108,15 @@ describe.runIf(requirePeer('quorate'))('items-failing', () => {
   });
 
   it('keeps the rare error of a large set, and all items of a smaller one, at the limit of a response', async () => {
-    const { client, problems } = await startSet(0);
-    const { admin } = await client('app');
+    const { client, kv, problems } = await startSet(0);
+    const lease = await (await client('app')).lease.grant({ ttl: 600_000 });
+    const fields = { kind: 'error', failures: 3, client: 'a', tried: [], backoffMs: 0, longestMs: 0 } as const;
     const failed = (set: string, item: string, error: string) =>
-      WorkOutcome.fromPartial({
-        kind: 'item-failed',
-        name: Buffer.from(`work-sets/${set}`),
-        item,
-        token: 1n,
-        count: 3,
-        error,
-      });
+      [`work-sets/${set}/failures/${item}`, encodeFailure({ ...fields, error })] as const;
     const many = (set: string, length: number) =>
       Array.from({ length }, (_, place) => failed(set, `t${place}`, 'down'));
-    const outcomes = [...many('large', 1_200), failed('large', 'last', 'rare'), ...many('small', 300)];
-    while (outcomes.length > 0)
-      await admin.rpc.write(DiagnosisDefinition, 'report', { outcomes: outcomes.splice(0, 256) });
+    const failures = [...many('large', 1_200), failed('large', 'tlast', 'rare'), ...many('small', 300)];
+    await Promise.all(failures.map(([key, value]) => kv.put(key, value, { lease })));
     expect((await problems()).map(({ count, items }) => [count, items.length, items[0]?.error])).toEqual([
       [1_201, 700, 'rare'],
       [300, 300, 'down'],
@@ -137,13 +130,13 @@ describe.runIf(requirePeer('quorate'))('items-failing', () => {
       await join(name, ({ key }) => key === 'eu/acme' && hang(), { progressTimeout: 15_000 });
     expect(await watch(400)).toEqual(['', 'items-failing']);
     expect(await findings()).toMatchObject([
-      { what: expect.stringMatching(/"eu\/acme": the callback stalled$/) },
+      { what: expect.stringMatching(/"eu\/acme": .*progress/) },
       { what: expect.stringMatching(/Stalled items: "eu\/acme"$/), subjects: [{ kind: 'work-set' }] },
     ]);
     expect((await ctl('events')).output).toContain(`"${SET}", item "eu/acme", token`);
   });
 
-  it('reports an invalid value through a crash of its owner, until a valid one has run', async () => {
+  it('reports an invalid value through a crash of its owner, until it is repaired', async () => {
     const { join, run, freezable, kv, clock, watch, findings } = await startSet(2);
     const { app, freeze } = await freezable('a');
     run(app, untilLost);
@@ -157,7 +150,91 @@ describe.runIf(requirePeer('quorate'))('items-failing', () => {
       { items: [{ name: 't1', client: 'b', error: expect.stringContaining('number') }] },
     ]);
     await kv.put('tenants/t1', '2');
-    expect(await watch(13)).toEqual(['items-failing', '']);
+    expect(await watch(13)).toEqual(['']);
+  });
+
+  it('names an invalid item that was hidden among more than a finding names', async () => {
+    const { join, client, kv, clock, problems } = await startSet(0);
+    const app = await client('import');
+    for (let batch = 0; batch < 21; batch += 1) {
+      const puts = Array.from({ length: 100 }, (_, place) => put(`tenants/import-${batch}-${place}`, '"text"'));
+      await app
+        .txn()
+        .then(...puts)
+        .commit();
+    }
+    await join('a', untilLost);
+    await clock.advance(10_000);
+    await kv.put('tenants/zeta', '"text"');
+    await clock.advance(25_000);
+    expect(await problems()).toMatchObject([{ count: 2_101, invalid: 2_101 }]);
+    await kv.delete({ prefix: 'tenants/import-' });
+    await clock.advance(1_000);
+    expect(await problems()).toMatchObject([{ count: 1, items: [{ name: Buffer.from('zeta') }] }]);
+  });
+
+  it('agrees with the list, the items and the filter, also without workers and after repairs', async () => {
+    const { run, client, freezable, kv, clock, findings, json, screen } = await startSet(4);
+    const { app, freeze } = await freezable('a');
+    await kv.put('tenants/t0', '"text"');
+    run(app, (item) => (item.key === 't1' ? fail() : untilLost(item)));
+    const set = workSet(await client('reader'), 'connectors', { prefix: 'tenants/', value: z.number() });
+    const expectStates = async (states: readonly string[], headlines: readonly string[]): Promise<void> => {
+      const countOf = (wanted: string): number => states.filter((state) => state === wanted).length;
+      const counts = { invalid: countOf('invalid'), failing: countOf('failing'), unowned: countOf('unowned') };
+      expect(await json('work-sets', 'list')).toMatchObject([
+        { name: SET, items: 4, ...counts, failing: counts.failing + counts.invalid },
+      ]);
+      for (const [state, count] of Object.entries(counts))
+        expect(tablesOf(await screen('work-set', { name: SET, state })).at(-1)?.rows).toHaveLength(count);
+      for (const [place, state] of states.entries()) {
+        const item = await json('work-sets', 'show', SET, `t${place}`);
+        expect([item.state, 'error' in item]).toEqual([state, state === 'invalid' || state === 'failing']);
+      }
+      expect((await set.status('t0'))?.state).toBe(states[0]);
+      expect((await findings()).map(({ headline }) => headline.replace(/^.* has /, ''))).toEqual(headlines);
+    };
+    await clock.advance(30_000);
+    await expectStates(['invalid', 'failing', 'running', 'running'], ['1 failing and 1 invalid item']);
+    await kv.put('tenants/t0', '"text"');
+    await clock.advance(5_000);
+    await expectStates(['invalid', 'failing', 'running', 'running'], ['1 failing and 1 invalid item']);
+    await kv.put('tenants/t0', '"other"');
+    await clock.advance(25_000);
+    freeze();
+    await clock.advance(60_000);
+    await expectStates(
+      ['invalid', 'failing', 'unowned', 'unowned'],
+      ['2 items without a worker', '1 failing and 1 invalid item'],
+    );
+    await kv.put('tenants/t0', '2');
+    await expectStates(['unowned', 'failing', 'unowned', 'unowned'], ['3 items without a worker', '1 failing item']);
+    await kv.put('tenants/t1', '2');
+    await expectStates(['unowned', 'unowned', 'unowned', 'unowned'], ['4 items without a worker']);
+  });
+
+  it.each([true, false])('names a waiting item until it is released, if a worker runs: %s', async (hasWorker) => {
+    const { join, clock, watch, ctl, json, screen } = await startSet(2);
+    let runs = 0;
+    const body: Body = (item) => {
+      if (item.key === 't0' && (runs += 1) === 1)
+        throw new RetryAfterError(Infinity, { cause: new Error('bad password') });
+      return untilLost(item);
+    };
+    const stop = await join('a', body);
+    expect(await watch(30)).toEqual(['', 'items-failing']);
+    if (!hasWorker) stop();
+    expect(await watch(5)).toEqual(['items-failing']);
+    expect(await json('work-sets', 'list')).toMatchObject([{ failing: 1, unowned: hasWorker ? 0 : 1 }]);
+    expect((await ctl('work-sets', 'show', SET, 't0')).output).toMatch(/bad password[^]*waits until: a new value/);
+    expect((await ctl('work-sets', 'show', SET)).output).toMatch(
+      /t0 +failing .*a new value or a release +bad password/,
+    );
+    expect(JSON.stringify(await screen('work-set', { name: SET }))).toContain('a new value or a release');
+    expect((await ctl('work-sets', 'release', SET, 't0')).code).toBe(0);
+    if (!hasWorker) await join('b', body);
+    await clock.advance(1_000);
+    expect([runs, await watch(25)]).toEqual([2, ['']]);
   });
 
   it('is not reported for a value that only the newest worker accepts', async () => {
@@ -170,12 +247,12 @@ describe.runIf(requirePeer('quorate'))('items-failing', () => {
     expect(await watch(60)).toEqual(['']);
   });
 
-  it('ends 10 s after a changed value has started', async () => {
+  it('ends when the value changes', async () => {
     const { join, kv, watch } = await startSet(1);
     await join('a', (item) => (item.value === 1 ? fail() : untilLost(item)));
     expect(await watch(120)).toEqual(['', 'items-failing']);
     await kv.put('tenants/t0', '2');
-    expect(await watch(13)).toEqual(['items-failing', '']);
+    expect(await watch(13)).toEqual(['']);
   });
 
   it.each([true, false])('ends with the deletion of the key, if a worker runs: %s', async (hasWorker) => {
@@ -195,7 +272,7 @@ describe.runIf(requirePeer('quorate'))('items-failing', () => {
     await join('a', fail);
     expect(await watch(60)).toEqual(['', 'items-failing']);
     await kv.delete(`tenants/${LONG_KEY}`);
-    expect(await watch(25)).toEqual(['items-failing', '']);
+    expect(await watch(25)).toEqual(['']);
   });
 
   it('names an item that kills its workers, which show and the console then list without any worker', async () => {

@@ -1,6 +1,7 @@
 /** Reads the state of a work set's items from its keys. */
-import { decodeFailure, decodeWorker, FAILURES, OWNERS, WORKERS } from '#common/recipes/sets.js';
+import { decodeFailure, decodeWorker, FAILURES, type ItemFailure, OWNERS, WORKERS } from '#common/recipes/sets.js';
 import { itemId } from '#common/platform/item-id.js';
+import { hasError, itemState } from '#common/recipes/item-state.js';
 import { workSetPrefix } from '#common/recipes/work-sets.js';
 import { get } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -83,18 +84,21 @@ async function statusOf(settings: ItemSettings<unknown>, item: KeyValue, lookUp:
   const own = workSetPrefix(settings.name);
   const id = itemId(item.keyBytes.subarray(settings.prefixBytes));
   const key = item.key.slice(settings.prefix.length);
-  const failure = decodeFailure(lookUp(own + FAILURES + id)?.text() ?? '');
-  // A worker reports an invalid value only after it has claimed the item.
-  const invalidity = await decodeItem(settings, item).then(
-    () => (failure?.kind === 'invalid' ? failure.error : undefined),
-    messageOf,
+  const stored = lookUp(own + FAILURES + id);
+  // A worker stores an invalid value only after it has claimed the item.
+  const failure = await decodeItem(settings, item).then(
+    () => decodeStored(stored),
+    (error: unknown) => ({ kind: 'invalid', failures: 0, error: messageOf(error) }) as const,
   );
-  if (invalidity !== undefined)
-    return { key, state: 'invalid', owner: undefined, address: undefined, failures: 0, error: invalidity };
   const lease = lookUp(own + OWNERS + id)?.lease;
   const worker = lease && decodeWorker(lookUp(own + WORKERS + lease)?.text() ?? '');
-  const { failures = 0, error } = failure ?? {};
-  const healthyState = worker === undefined ? 'unowned' : 'running';
-  const state = failure === undefined ? healthyState : 'failing';
+  const state = itemState({ failure, isOwned: worker !== undefined, itemRevision: item.modRevision });
+  const { failures = 0, error } = (hasError(state) ? failure : undefined) ?? {};
+  if (state === 'invalid') return { key, state, owner: undefined, address: undefined, failures: 0, error };
   return { key, state, owner: worker?.name, address: worker?.address, failures, error };
+}
+
+function decodeStored(kv: KeyValue | null | undefined): (ItemFailure & { readonly revision: number }) | undefined {
+  const failure = decodeFailure(kv?.text() ?? '');
+  return failure && { ...failure, revision: kv?.modRevision ?? 0 };
 }

@@ -152,8 +152,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
   'items-unowned': {
     subject: 'work-set',
     describe: ({ name, short, count, client, error, age, items }) => ({
-      headline: `${short} has ${pluralize(count, 'item')} without a worker`,
-      what: `no worker has owned ${pluralize(count, 'item')} of ${name} for ${age}${client && `: the lease of its last worker, on ${client}, expired`}${error && `, because ${error}`}${listOf('. Unowned items: ', items.map(quoted), count)}`,
+      headline: `${short} has ${count === 0 ? 'no worker' : `${pluralize(count, 'item')} without a worker`}`,
+      what: `no worker has owned ${count === 0 ? 'the failing items' : pluralize(count, 'item')} of ${name} for ${age}${client && `: the lease of its last worker, on ${client}, expired`}${error && `, because ${error}`}${listOf('. Unowned items: ', items.map(quoted), count)}`,
       effect: 'the work of these items is not being done',
       advice: client
         ? 'start a worker. If the set is no longer used, delete its items, or this finding ends after a day'
@@ -162,8 +162,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'items-failing': {
     subject: 'work-set',
-    describe: ({ name, short, count, age, items }) => ({
-      headline: `${short} has ${pluralize(count, 'failing item')}`,
+    describe: ({ name, short, count, invalid = 0, age, items }) => ({
+      headline: `${short} has ${failingText(count - invalid, invalid)}`,
       what: `${pluralize(count, 'item')} of ${name} ${count === 1 ? 'has' : 'have'} been failing for ${count === 1 ? '' : 'up to '}${age}${errorsText(items.map(quoted), count)}`,
       effect: 'the work of these items is not being done',
       advice: `${suggest('work-sets show', [name])} lists each item with its owner and error. Fix the cause or the item's value, or delete the key of an item that is no longer needed`,
@@ -253,6 +253,11 @@ function nameOf(kind: (typeof SUBJECTS)[number], { namespace, name, fullName }: 
 function itemNameOf(kind: (typeof SUBJECTS)[number], { name }: StuckItem): string {
   if (kind === 'work-set') return shownKey({ id: name });
   return kind === 'queue' ? groupOfId(name) : name;
+}
+
+function failingText(failing: number, invalid: number): string {
+  if (invalid === 0) return pluralize(failing, 'failing item');
+  return `${failing === 0 ? '' : `${failing} failing and `}${pluralize(invalid, 'invalid item')}`;
 }
 
 function incomplete(gap: string): Finding {

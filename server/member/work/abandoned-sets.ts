@@ -17,6 +17,7 @@ import {
   recordOf,
   shortened,
   STUCK_MS,
+  type StuckWork,
   type WorkState,
 } from './work-state.js';
 
@@ -53,16 +54,18 @@ export class AbandonedSets {
     );
   }
 
-  check(state: WorkState): readonly (Problem & RecipeObject)[] {
+  /** Returns the sets that have had no worker for `minMs`. The `failing` items of a work set do not count as unowned. */
+  check(state: WorkState, failing: readonly StuckWork[] = [], minMs = STUCK_MS): readonly (Problem & RecipeObject)[] {
     return [...this.#sets].flatMap(([prefix, { set, client, revision, work }]): readonly (Problem & RecipeObject)[] => {
       const ageMs = state.ageOf(revision);
       if (ageMs >= REPORTED_MS) this.#sets.delete(prefix);
-      if (ageMs < STUCK_MS || !this.#sets.has(prefix)) return [];
+      if (ageMs < minMs || !this.#sets.has(prefix)) return [];
       if (typeof work === 'number') return [{ code: 'partitions-unowned', count: work, ageMs, client, ...set }];
-      const count = countUnder(state, work.prefix);
-      return count === 0
-        ? []
-        : [{ code: 'items-unowned', count, ageMs, client, reveals: work, itemKeys: work, ...set }];
+      const items = countUnder(state, work.prefix);
+      if (items === 0) return [];
+      const failed = failing.find((one) => one.code === 'items-failing' && one.prefix === prefix)?.count ?? 0;
+      const count = Math.max(0, items - failed);
+      return [{ code: 'items-unowned', count, ageMs, client, reveals: work, itemKeys: work, ...set }];
     });
   }
 

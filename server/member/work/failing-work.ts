@@ -1,4 +1,7 @@
-/** Keeps one record for each piece of work that has had a failed run, and reports the pieces that keep failing. */
+/**
+ * Keeps one record for each piece of work that has had a failed run, and reports the pieces that keep failing. For the item
+ * of a work set, it gets only the expiries of leases, because the workers store every other failure.
+ */
 import type { ItemFailure } from '#common/recipes/sets.js';
 import { SERIES_GAP_MS } from '#common/work-outcomes.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -44,7 +47,7 @@ interface Group extends Omit<Piece, 'item'> {
   itemKeys: ForeignKeys | undefined;
 }
 
-interface Failing extends ProblemItem {
+export interface Failing extends ProblemItem {
   readonly series: Series;
 }
 
@@ -111,11 +114,11 @@ export class FailingWork {
     }
   }
 
-  /** Returns one problem for each election and set, with the newest failure. */
+  /** Returns one problem for each election and partition set, with the newest failure. */
   problems(now: number): readonly StuckWork[] {
     const state = this.#state();
     return [...this.#groups.values()].flatMap((group): readonly StuckWork[] => {
-      const failing = failingOf(state, group, now);
+      const failing = group.kind === 'item' ? [] : failingOf(state, group, now);
       const [newest] = failing.toSorted((a, b) => b.series.newest.endedAt - a.series.newest.endedAt);
       if (newest === undefined) return [];
       const { item, client, error, failures } = newest;
@@ -124,11 +127,24 @@ export class FailingWork {
       if (group.kind === 'election') return [{ code: 'election-failing', count: failures, error, ...problem }];
       const items = rarestFirst(failing);
       const count = items.length;
-      if (group.kind === 'item')
-        return [{ code: 'items-failing', count, error, items, itemKeys: group.itemKeys, ...problem }];
       const text = `${itemText({ ...group, item })}: ${error}`;
       return [{ code: 'partitions-failing', count, error: text, items, ...problem }];
     });
+  }
+
+  /** Returns the prefixes of the work sets in which a lease has recently expired. */
+  workSets(): readonly ByteString[] {
+    return [...this.#groups.values()].flatMap(({ kind, name }) => (kind === 'item' ? `${name}/` : []));
+  }
+
+  /** Returns the items of a work set whose processes keep dying, by their IDs. */
+  killersOf(
+    prefix: ByteString,
+    now: number,
+  ): Pick<Group, 'itemKeys'> & { readonly items: ReadonlyMap<ByteString, Failing> } {
+    const group = this.#groups.get(idOf({ kind: 'item', name: prefix.slice(0, -1) }));
+    const failing = group === undefined ? [] : failingOf(this.#state(), group, now);
+    return { itemKeys: group?.itemKeys, items: new Map(failing.map((one) => [one.item, one])) };
   }
 
   /** Whether a piece without a record gets one for `run`. */
@@ -148,7 +164,6 @@ export class FailingWork {
       record.activeAt = Math.max(record.activeAt, now);
       return now - open.startedAt < SERIES_GAP_MS;
     }
-    if (failureOf(state, piece)?.kind === 'invalid') record.activeAt = now;
     const { isFailing } = judge(record.history, { now, isRunning: false });
     return now - record.activeAt < (isFailing ? REPORTED_MS : SERIES_GAP_MS);
   }
@@ -186,7 +201,6 @@ function openRunOf(state: PieceState, piece: Piece, record: PieceRecord, now: nu
   const isLast = ({ end }: Run): boolean => end === 'stall' || (piece.kind === 'election' && end !== 'open');
   if (record.history.runs.some((run) => run.token === token && isLast(run))) return undefined;
   const failure = failureOf(state, piece);
-  if (failure?.kind === 'invalid') return undefined;
   const open = afterErrors({ token, end: 'open', startedAt: now - heldMs, endedAt: now }, errorsOf(record, token));
   // Only the owner knows when its backoff has ended, also that of an earlier owner. It deletes the failure when a run has lasted.
   return failure === undefined ? open : { ...open, endedAt: open.startedAt };
@@ -212,8 +226,8 @@ function failingOf(state: PieceState, group: Group, now: number): readonly Faili
 }
 
 /** A limit then omits items with a frequent error, such as an outage, and not the one with an error of its own. */
-function rarestFirst(items: readonly Failing[]): readonly Failing[] {
-  const byError = new Map<string, Failing[]>();
+export function rarestFirst(items: readonly ProblemItem[]): readonly ProblemItem[] {
+  const byError = new Map<string, ProblemItem[]>();
   for (const item of items) {
     const same = byError.get(item.error) ?? [];
     same.push(item);

@@ -14,22 +14,23 @@ export function recordRun(failing: FailingWork, state: PieceState, outcome: Repo
     case 'term-failed':
       return failing.add(piece, { ...run, end: 'error' }, { client, error });
     case 'partition-failed':
-    case 'item-failed':
       return failing.add(piece, { ...run, end: 'error', failures: count }, { client, error });
     case 'term-returned':
     case 'partition-returned':
-    case 'item-returned':
       return failing.add(piece, { ...run, end: 'return' });
     // The client reports the duration and the error of a stalled term as `term-failed`.
     case 'lock-stalled':
       return failing.add(piece, { ...run, end: 'stall', delayMs: lockDelayMs(state, piece, token) });
     case 'term-hanging':
       return failing.add(piece, { ...run, end: 'stall', delayMs: lockDelayMs(state, piece, token) }, { client, error });
-    case 'partition-stalled':
-    case 'item-stalled': {
+    case 'partition-stalled': {
       const startedAt = now - state.ageOf(token);
       return failing.addLast(piece, { ...run, startedAt, end: 'stall' }, { client, error: STALLED });
     }
+    // The member reads the stored failures of a work set instead.
+    case 'item-failed':
+    case 'item-returned':
+    case 'item-stalled':
     case 'job-stalled':
     case 'waits-timed-out':
       return;

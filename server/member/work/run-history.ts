@@ -2,21 +2,16 @@
 import { recoveryMsAfter, SERIES_GAP_MS } from '#common/work-outcomes.js';
 
 /** Work is failing after this many failed runs in a row. */
-const FAILURES_MIN = 3;
+export const FAILURES_MIN = 3;
 /** Work is also failing when a stalled run has had no successor for this long. */
 const ORPHANED_MS = 60_000;
-/** An item is failing when no worker has accepted its value for this long. Each worker tries it, as its schema may be newer. */
-const INVALID_MS = 20_000;
 /** Deaths that a rolling deploy explains are reported for this long, which is less than the `for` of the alerts. */
 const DEPLOY_MS = 180_000;
 /** The newest runs are kept in full, because the reports of different clients can arrive in any order. */
 export const RUNS_MAX = 16;
 
-/**
- * In the order in which they can follow each other under one token. An `open` run still runs, or was stopped.
- * An `invalid` one has not started, because its worker rejects the item's value.
- */
-const ENDS = ['invalid', 'error', 'stall', 'expiry', 'return', 'open'] as const;
+/** In the order in which they can follow each other under one token. An `open` run still runs, or was stopped. */
+const ENDS = ['error', 'stall', 'expiry', 'return', 'open'] as const;
 
 /** A run, or the runs under one fencing token that have ended alike. Times are on the member's monotonic clock. */
 export interface Run {
@@ -50,7 +45,7 @@ export interface Series {
   /** The failures in `count` that have the token of `newest`. */
   readonly underToken: number;
   readonly longestMs: number;
-  /** Set while the newest token has stalled, or the value is invalid: the time by which a successor must have started. */
+  /** Set while the newest token has stalled: the time by which a successor must have started. */
   readonly successorDueAt: number | undefined;
   readonly wasOrphaned: boolean;
   /** Set while the failures since this time are only deaths of processes that already ran then. */
@@ -131,16 +126,13 @@ function afterRun(before: Series | undefined, run: KeptRun): Series | undefined 
     case 'error':
     case 'stall':
       return afterFailure(series, run);
-    case 'invalid':
-      return { ...afterFailure(series, run), successorDueAt: series?.successorDueAt ?? run.endedAt + INVALID_MS };
   }
 }
 
-/** Ends the wait for the successor of a stalled run, or for a worker that accepts the value. */
+/** Ends the wait for the successor of a stalled run. */
 function afterStart(series: Series, run: Run): Series {
   const { successorDueAt, newest } = series;
-  const isSuccessor = run.end !== 'invalid' && (run.token !== newest.token || newest.end === 'invalid');
-  if (successorDueAt === undefined || !isSuccessor) return series;
+  if (successorDueAt === undefined || run.token === newest.token) return series;
   return { ...series, successorDueAt: undefined, wasOrphaned: series.wasOrphaned || run.startedAt >= successorDueAt };
 }
 

@@ -26,6 +26,7 @@ import { checkQueue } from './queue-check.js';
 import { checkQueueSchedules, type ScheduleSearch } from './queue-schedule-check.js';
 import { checkSchedule, type Losses } from './schedule-check.js';
 import { type ItemId, SEARCHED_KEYS_MAX, UnownedItems } from './unowned-items.js';
+import type { WorkSetWatch } from './work-set-watch.js';
 import { countUnder, type Problem, type StuckWork, type WorkState, writersMayRead } from './work-state.js';
 
 const REVISIONS_MAX = 1_000;
@@ -42,6 +43,7 @@ export interface WorkMonitorDeps {
   readonly lostRuns: Losses;
   /** The problems that leave no trace in the state, and that the member has remembered. Default: none. */
   readonly remembered?: () => readonly StuckWork[];
+  readonly workSets?: Pick<WorkSetWatch, 'problems' | 'failures'>;
 }
 
 export interface WorkReport {
@@ -57,7 +59,7 @@ export interface WorkQuery {
   readonly caller?: Caller;
   /** Checks only this feed, such as `shop/feed/search`. */
   readonly feed?: ByteString | undefined;
-  /** Returns only what the member remembers of this work set, such as `shop/work-sets/connectors`. */
+  /** Returns only the failures and the dead workers of this work set, such as `shop/work-sets/hub`, or of all if it is empty. */
   readonly workSet?: ByteString | undefined;
   /** Checks only the elections. */
   readonly electionsOnly?: boolean;
@@ -94,20 +96,26 @@ export class WorkMonitor {
 
   async #check(query: WorkQuery): Promise<WorkReport> {
     const { caller = MEMBER, feed, workSet, electionsOnly, deadline = Infinity } = query;
-    const { node, recipes, times, clock, lostRuns, remembered = () => [] } = this.#deps;
+    const { node, recipes, times, clock, lostRuns, workSets, remembered = () => [] } = this.#deps;
     const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
     // The metrics need no login.
     const mayReveal = ({ reveals }: Pick<Problem, 'reveals'>): boolean =>
       reveals === undefined || (caller === MEMBER ? writersMayRead(node, reveals) : mayRead(reveals.prefix));
-    const withoutKeys = (): StuckWork[] =>
-      [...this.#abandoned.check(current()), ...remembered()].filter((one) => mayRead(one.prefix) && mayReveal(one));
+    const visible = (problems: readonly StuckWork[]): StuckWork[] =>
+      problems.filter((one) => mayRead(one.prefix) && mayReveal(one));
     const jobs = { ready: 0, delayed: 0, active: 0, dead: 0 };
-    if (workSet !== undefined)
-      return { stuck: withoutKeys().filter(({ prefix }) => prefix === `${workSet}/`), jobs, isComplete: true };
+    if (workSet !== undefined) {
+      const only = workSet === '' ? undefined : `${workSet}/`;
+      const failing = workSets?.failures(only) ?? [];
+      const abandoned = this.#abandoned
+        .check(current(), failing, 0)
+        .filter(({ code, prefix }) => code === 'items-unowned' && (only === undefined || prefix === only));
+      return { stuck: visible([...abandoned, ...failing]), jobs, isComplete: true };
+    }
     if (electionsOnly === true)
-      return { stuck: withoutKeys().filter(({ code }) => code === 'election-failing'), jobs, isComplete: true };
+      return { stuck: visible(remembered()).filter(({ code }) => code === 'election-failing'), jobs, isComplete: true };
     if (feed === undefined) await recipes.ready();
     const search = { keysLeft: SEARCHED_KEYS_MAX.total, isComplete: true, pause: pauses(clock, deadline), mayReveal };
     const checks: Readonly<Record<string, Check>> = {
@@ -127,7 +135,8 @@ export class WorkMonitor {
         ];
       },
     };
-    const stuck = feed === undefined ? withoutKeys() : [];
+    const known = feed === undefined ? [...remembered(), ...(workSets?.problems() ?? [])] : [];
+    const stuck = feed === undefined ? visible([...this.#abandoned.check(current(), known), ...known]) : [];
     const { machine } = node;
     for (const [directory, check] of Object.entries(checks)) {
       const listed = feed === undefined ? recipes.list(directory) : onlyFeed(directory, feed);

@@ -1,24 +1,31 @@
-/** Follows what the keys of work sets show over time, and no client reports: invalid values and suspect workers. */
+/** Follows what the keys of work sets show over time: failing items and suspect workers. */
 import { WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
+import { FAILURES } from '#common/recipes/sets.js';
+import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { PeriodicTask } from '../periodic-task.js';
-import type { RecipeIndex } from '../recipe-index.js';
+import { type RecipeIndex, recipeObject } from '../recipe-index.js';
+import { failingItemsOf, type SetFailures } from './failing-items.js';
 import type { FailingWork } from './failing-work.js';
-import { recordInvalidItems } from './invalid-items.js';
 import { type FailingItems, ItemEvents } from './item-events.js';
+import { LostFailures } from './lost-failures.js';
 import type { PieceState } from './piece.js';
 import { SuspectWorkers } from './suspect-workers.js';
-import type { StuckWork } from './work-state.js';
+import { countUnder, type StuckWork } from './work-state.js';
 
 const INTERVAL_MS = 3_000;
+/** Each check reads all stored failures, so it runs less often in the outage of a large set. */
+const INTERVAL_MS_PER_FAILURE = 0.2;
+/** A request can name any prefix. */
+const WORK_SET_PREFIX = new RegExp(`${WORK_SET_LAYOUT.directory}[^/]+/$`);
 
 export interface WorkSetWatchDeps {
   readonly node: Pick<RaftNode, 'machine' | 'onEvents' | 'core'>;
   readonly recipes: Pick<RecipeIndex, 'list'>;
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly state: () => PieceState;
-  readonly failing: Pick<FailingWork, 'add' | 'problems'>;
+  readonly failing: Pick<FailingWork, 'killersOf' | 'workSets'>;
   readonly onFailing: (items: FailingItems) => void;
 }
 
@@ -26,29 +33,64 @@ export class WorkSetWatch extends PeriodicTask {
   readonly #deps: WorkSetWatchDeps;
   readonly #suspects: SuspectWorkers;
   readonly #events: ItemEvents;
-  /** The revision up to which the failures of each set have been read, by the set's prefix. */
-  #readUpTo = new Map<string, number>();
+  readonly #lost: LostFailures;
+  #failureCount = 0;
 
   constructor(deps: WorkSetWatchDeps) {
-    super(deps.clock, () => INTERVAL_MS);
+    super(deps.clock, () => INTERVAL_MS + this.#failureCount * INTERVAL_MS_PER_FAILURE);
     this.#deps = deps;
     this.#suspects = new SuspectWorkers(deps.node);
     this.#events = new ItemEvents(deps.onFailing);
+    this.#lost = new LostFailures(deps.node, deps.state);
   }
 
   problems(): readonly StuckWork[] {
-    return this.#suspects.problems(this.#deps.state());
+    return [...this.#findings(), ...this.#suspects.problems(this.#deps.state())];
+  }
+
+  /**
+   * Counts the failing items of the set with this prefix, or of every set, even if they are no finding yet. It names only
+   * the items without a stored failure.
+   */
+  failures(prefix?: ByteString): readonly StuckWork[] {
+    return this.#read(prefix).flatMap(({ problem, unstored }) =>
+      problem.count === 0 ? [] : { ...problem, items: unstored },
+    );
   }
 
   protected check(): void {
-    const { node, recipes, clock, failing } = this.#deps;
-    const state = this.#deps.state();
-    const now = clock.now();
-    const sets = recipes.list(WORK_SET_LAYOUT.directory).objects;
-    for (const set of sets)
-      recordInvalidItems(failing, state, set, { after: this.#readUpTo.get(set.prefix) ?? 0, now });
-    this.#readUpTo = new Map(sets.map(({ prefix }) => [prefix, node.machine.revision]));
-    this.#suspects.check(state);
-    this.#events.update(failing.problems(now), node.core.role === 'leader', now);
+    const { node, clock, state } = this.#deps;
+    this.#suspects.check(state());
+    const findings = this.#findings();
+    this.#failureCount = findings.reduce((sum, { count }) => sum + count, 0);
+    this.#events.update(findings, node.core.role === 'leader', clock.now());
+    this.#lost.check((prefix) => this.#hasStoredFailures(prefix));
+  }
+
+  #findings(): readonly StuckWork[] {
+    return this.#read().flatMap(({ problem, lasting }) => {
+      const items = lasting();
+      const [first] = items;
+      return first === undefined ? [] : { ...problem, client: first.client, error: first.error, items };
+    });
+  }
+
+  #read(only?: ByteString): readonly SetFailures[] {
+    const { recipes, clock, state, failing } = this.#deps;
+    const { directory } = WORK_SET_LAYOUT;
+    const indexed = only === undefined ? recipes.list(directory).objects.map(({ prefix }) => prefix) : [only];
+    const remembered = [...this.#lost.prefixes(), ...failing.workSets()];
+    const prefixes = new Set([
+      ...indexed.filter((prefix) => WORK_SET_PREFIX.test(prefix) && this.#hasStoredFailures(prefix)),
+      ...remembered.filter((prefix) => only === undefined || prefix === only),
+    ]);
+    const sources = { lost: this.#lost, failing };
+    return [...prefixes].map((prefix) =>
+      failingItemsOf(state(), sources, recipeObject(directory, prefix), clock.now()),
+    );
+  }
+
+  #hasStoredFailures(prefix: ByteString): boolean {
+    return countUnder(this.#deps.state(), prefix + FAILURES) > 0;
   }
 }

@@ -97,6 +97,18 @@ export function deletedKeys(
   };
 }
 
+/** Returns a function for the modRevision of an item's key, which is undefined where `deletedKeys` cannot look it up. */
+export function itemRevisions(
+  state: WorkState,
+  items: ForeignKeys | undefined,
+): (id: ByteString) => number | undefined {
+  if (items === undefined || !writersMayRead(state, items)) return () => undefined;
+  return (id) => {
+    const key = keyOfId(id);
+    return key === undefined ? undefined : state.machine.keyIndex.live(items.prefix + key)?.modRevision;
+  };
+}
+
 function keyOfId(id: ByteString): ByteString | undefined {
   if (!id.includes('%')) return id;
   const key = keyOfItemId(bytesFrom(id).toString());

@@ -52,6 +52,7 @@ export interface ForeignKeys {
 export interface Problem {
   readonly code: (typeof PROBLEM_CODES)[number];
   readonly count: number;
+  readonly invalid?: number;
   readonly ageMs: number;
   readonly client?: string | undefined;
   readonly error?: string | undefined;

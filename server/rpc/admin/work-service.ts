@@ -88,6 +88,7 @@ function toWire(work: StuckWork, items: StuckItem[]): WireStuckWork {
     code,
     ...names,
     count: Math.min(count, COUNT_MAX),
+    invalid: work.invalid,
     ageMs: wholeMs(work.ageMs),
     client,
     error,

@@ -416,8 +416,9 @@ export interface StuckRequest {
     | boolean
     | undefined;
   /**
-   * The full name of a work set, such as `shop/work-sets/connectors`. The response then has only the problems of that set
-   * that its keys do not show.
+   * The full name of a work set, such as `shop/work-sets/connectors`. Empty selects every work set. The response then has
+   * only `items-unowned` for a set whose workers have died, and `items-failing`, even if they are no finding yet. Its `items`
+   * are those without a stored failure.
    */
   workSet?: Buffer | undefined;
 }
@@ -448,7 +449,7 @@ export interface StuckWork {
    *   partitions-unowned  `count` partitions of a set have no owner
    *   partitions-failing  the runs of `count` partitions of a set keep failing
    *   items-unowned       `count` items of a work set have no worker
-   *   items-failing       `count` items of a work set keep failing, or have an invalid value
+   *   items-failing       `count` items of a work set fail or have an invalid value, and `items` keep doing so
    *   worker-suspect      the items of a work set fail on the worker `client`, and work on the others
    *   election-failing    the last `count` terms of an election failed
    *   lock-blocked        `count` requests have timed out behind one holder, during a minute or more
@@ -495,14 +496,21 @@ export interface StuckWork {
     | string
     | undefined;
   /** The remaining time of that lock, within a second. */
-  remainingMs?: number | undefined;
+  remainingMs?:
+    | number
+    | undefined;
+  /** For `items-failing`, how many of the `count` items have an invalid value. */
+  invalid?: number | undefined;
 }
 
 /** One of the partitions or items that a problem concerns. */
 export interface StuckItem {
   /** The number of the partition in decimal, the ID of the item as in the set's keys, or the percent-encoded group or schedule. */
   name: Buffer;
-  /** The number of its failed runs in a row, of its stalls, or of the attempts of the job that blocks the group. */
+  /**
+   * The number of its failed runs in a row, of its stalls, or of the attempts of the job that blocks the group.
+   * In `items-failing`, it is 0 if and only if the item's value is invalid.
+   */
   failures: number;
   /** The name of the client of the newest failure. */
   client: string;
@@ -3075,6 +3083,7 @@ function createBaseStuckWork(): StuckWork {
     itemPrefix: undefined,
     owner: undefined,
     remainingMs: undefined,
+    invalid: undefined,
   };
 }
 
@@ -3124,6 +3133,9 @@ export const StuckWork: MessageFns<StuckWork> = {
     }
     if (message.remainingMs !== undefined) {
       writer.uint32(104).uint32(message.remainingMs);
+    }
+    if (message.invalid !== undefined) {
+      writer.uint32(112).uint32(message.invalid);
     }
     return writer;
   },
@@ -3245,6 +3257,14 @@ export const StuckWork: MessageFns<StuckWork> = {
             message.remainingMs = reader.uint32();
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.invalid = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3275,6 +3295,7 @@ export const StuckWork: MessageFns<StuckWork> = {
     message.itemPrefix = object.itemPrefix ?? undefined;
     message.owner = object.owner ?? undefined;
     message.remainingMs = object.remainingMs ?? undefined;
+    message.invalid = object.invalid ?? undefined;
     return message;
   },
 };

@@ -54,9 +54,9 @@ function startMember() {
 describe('ReportedWork', () => {
   it('ignores an item whose name is not that of a work set', () => {
     const { work, report } = startMember();
-    const failed = { kind: 'item-failed', item: 'acme', count: 3 } as const;
+    const failed = { kind: 'item-stalled', item: 'acme' } as const;
     report({ ...failed, name: 'shop/mine/hub' }, { ...failed, name: 'shop/work-sets/hub' });
-    expect(work.problems()).toMatchObject([{ code: 'items-failing', prefix: 'shop/work-sets/hub/' }]);
+    expect(work.problems()).toMatchObject([{ code: 'work-stalled', prefix: 'shop/work-sets/hub/' }]);
   });
 
   it('counts each failed term once, in any order, and names the newest', () => {

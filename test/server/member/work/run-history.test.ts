@@ -26,7 +26,6 @@ function play(script: string) {
         ...times,
         end: word === 'stop' ? 'open' : (word as Run['end']),
         delayMs: Number(delay ?? 0) * 1_000,
-        ...(word === 'invalid' && { failures: 0 }),
       });
     now = times.endedAt;
   }
@@ -106,25 +105,6 @@ describe('the history of runs', () => {
     };
     expect(seriesOf('error 1, error 1, idle 60, error 1')).toMatchObject({ count: 3, startedAt: 2_000 });
     expect(seriesOf('error 1, error 600, error 1')?.startedAt).toBe(602_000);
-  });
-
-  it.each([
-    ['invalid 0, invalid 0, invalid 0, idle 19', false],
-    ['invalid 0, idle 10, invalid 0, idle 10', true],
-    ['invalid 0, idle 19, open 9', false],
-    ['invalid 0, idle 20, open 9', true],
-    ['invalid 0, idle 20, open 10', false],
-    ['invalid 0, idle 20, stop 0, invalid 0', true],
-    ['error 1, error 1, error 1, invalid 0', true],
-  ])('%s: %s', (script, isFailing) => {
-    const { runs, moment } = play(script);
-    expect(judge(runs.reduce(withRun, NO_RUNS), moment).isFailing).toBe(isFailing);
-  });
-
-  it('lets an owner recover that has first stored the invalid value of its predecessor', () => {
-    const invalid: Run = { token: 1, end: 'invalid', startedAt: 0, endedAt: 0, failures: 0 };
-    const history = [invalid, { ...invalid, end: 'open', endedAt: 5_000 } as const].reduce(withRun, NO_RUNS);
-    expect(judge(history, { now: 30_000, isRunning: false }).isFailing).toBe(false);
   });
 
   const countOf = (...runs: readonly Partial<Run>[]): number | undefined => {
