@@ -2,18 +2,32 @@
 import {
   ITEM_STATES,
   type ItemInfo,
+  type ItemPage,
+  readItemPage,
   shownKey,
   waitText,
   withRecipe,
   workSetDetails,
+  type WorkSetWorker,
   workSets as summaries,
 } from '../../ctl/inspect/index.js';
-import type { Block, Tone } from '../protocol.js';
-import { clientLink, code, facts, LIST_REFRESH_MS, notice, paged, state, table } from './blocks.js';
+import type { Block, Screen, Tone } from '../protocol.js';
+import {
+  clientLink,
+  code,
+  facts,
+  LIST_REFRESH_MS,
+  notice,
+  PAGE_ROWS,
+  paged,
+  pageLinks,
+  state,
+  table,
+} from './blocks.js';
 import type { Request, View } from './request.js';
 import { leaseLink, listView, problems, workerState } from './work.js';
 
-/** Each refresh reads all items, so a large set is refreshed less often. */
+/** A screen that reads all items of a large set is refreshed less often. */
 const REFRESH_MS_PER_ITEM = 0.5;
 const TONES: Readonly<Record<ItemInfo['state'], Tone>> = {
   invalid: 'critical',
@@ -36,55 +50,105 @@ export const workSets = listView(summaries, {
   },
 });
 
-export const workSet: View = (request) =>
-  withRecipe(request.cluster, workSetDetails, request.required('name'), ({ prefix, workers, items, gap }) => {
-    const countOf = (wanted: ItemInfo['state']): number => items.filter((item) => item.state === wanted).length;
-    const problem = workers.find((worker) => worker.problem !== undefined)?.problem;
-    return {
-      title: request.text('name'),
-      parents: [{ text: 'Work sets', to: request.to('work-sets') }],
-      filters: [
-        { name: 'search', label: 'Search', placeholder: 'a key, an owner or an error' },
-        { name: 'state', label: 'State', options: [['', 'all'], ...ITEM_STATES.map((one) => [one, one] as const)] },
-      ],
-      blocks: [
-        ...(problem === undefined ? [] : [notice('warning', 'The workers start no further items.', problem)]),
-        ...(gap === undefined ? [] : [notice('neutral', `The list is incomplete: ${gap}.`)]),
-        facts({
-          Prefix: prefix && code(prefix),
-          Running: countOf('running'),
-          Failing: problems(countOf('failing')),
-          Invalid: problems(countOf('invalid')),
-          Unowned: problems(countOf('unowned')),
-        }),
-        table({
-          title: 'Workers',
-          ...paged(request, workers, 'workers'),
-          id: ({ lease }) => lease,
-          empty: 'The set has no workers.',
-          columns: {
-            Worker: ({ name = '' }) => clientLink(name),
-            State: workerState,
-            Items: (worker) => worker.items,
-            Address: ({ address }) => address && code(address),
-            Lease: ({ lease }) => leaseLink(lease),
-          },
-        }),
-        itemTable(request, items),
-      ],
-      refreshMs: Math.max(LIST_REFRESH_MS, items.length * REFRESH_MS_PER_ITEM),
-    };
-  });
+/** What the screen of one set shows. */
+interface Contents {
+  readonly prefix: string | undefined;
+  readonly workers: readonly WorkSetWorker[];
+  readonly counts: Readonly<Record<ItemInfo['state'], number>>;
+  readonly page: ReturnType<typeof paged<ItemInfo>>;
+  readonly gap?: string | undefined;
+  readonly refreshMs: number;
+}
 
-function itemTable(request: Request, items: readonly ItemInfo[]): Block {
-  const search = request.text('search').toLowerCase();
-  const wanted = request.oneOf('state', ['', ...ITEM_STATES]);
-  const matches = ({ key, id, owner = '', error = '' }: ItemInfo): boolean =>
-    search === '' || [key.toString(), id, owner, error].some((text) => text.toLowerCase().includes(search));
-  const found = items.filter((item) => (wanted === '' || item.state === wanted) && matches(item));
+export const workSet: View = async (request) =>
+  screenOf(request, (request.text('search') === '' ? await readPage(request) : undefined) ?? (await readAll(request)));
+
+/** Returns undefined if the screen needs all items. */
+function readPage(request: Request): Promise<Contents | undefined> {
+  return withRecipe(request.cluster, summaries, request.required('name'), async (summary, scope) => {
+    const from = request.number('from', 0);
+    const wanted = request.oneOf('state', ['', ...ITEM_STATES]) || undefined;
+    const page = await readItemPage(scope, summary, { state: wanted, from, count: PAGE_ROWS });
+    if (page === undefined) return undefined;
+    const { prefix, items = 0, failing, invalid } = summary;
+    const counts = { invalid, failing: failing - invalid, unowned: 0, running: items - failing };
+    const workers = workersOf(request, page);
+    if (workers === undefined) return undefined;
+    const end = from + PAGE_ROWS;
+    const pages = pageLinks(request, end < (wanted === undefined ? items : counts[wanted]) ? end : undefined);
+    return { prefix, workers, counts, page: { rows: [...page.items], pages }, refreshMs: LIST_REFRESH_MS };
+  });
+}
+
+/** Counts the items of each worker by the keys of its lease. Returns undefined if the user may not read a lease. */
+function workersOf({ access }: Request, { workers, ownersPrefix }: ItemPage): readonly WorkSetWorker[] | undefined {
+  const owners = Buffer.from(ownersPrefix).toString('latin1');
+  try {
+    return workers.map(({ name, lease, address, isSuspect, problem }) => {
+      const keys = access.lease(BigInt.asIntN(64, BigInt(`0x${lease}`)))?.keys() ?? [];
+      return { name, lease, address, isSuspect, problem, items: keys.filter((key) => key.startsWith(owners)).length };
+    });
+  } catch {
+    return undefined;
+  }
+}
+
+function readAll(request: Request): Promise<Contents> {
+  return withRecipe(request.cluster, workSetDetails, request.required('name'), ({ prefix, workers, items, gap }) => {
+    const counts = { invalid: 0, failing: 0, unowned: 0, running: 0 };
+    for (const item of items) counts[item.state] += 1;
+    const search = request.text('search').toLowerCase();
+    const wanted = request.oneOf('state', ['', ...ITEM_STATES]);
+    const matches = ({ key, id, owner = '', error = '' }: ItemInfo): boolean =>
+      search === '' || [key.toString(), id, owner, error].some((text) => text.toLowerCase().includes(search));
+    const found = items.filter((item) => (wanted === '' || item.state === wanted) && matches(item));
+    const refreshMs = Math.max(LIST_REFRESH_MS, items.length * REFRESH_MS_PER_ITEM);
+    return { prefix, workers, counts, page: paged(request, found), gap, refreshMs };
+  });
+}
+
+function screenOf(request: Request, { prefix, workers, counts, page, gap, refreshMs }: Contents): Screen {
+  const problem = workers.find((worker) => worker.problem !== undefined)?.problem;
+  return {
+    title: request.text('name'),
+    parents: [{ text: 'Work sets', to: request.to('work-sets') }],
+    filters: [
+      { name: 'search', label: 'Search', placeholder: 'a key, an owner or an error' },
+      { name: 'state', label: 'State', options: [['', 'all'], ...ITEM_STATES.map((one) => [one, one] as const)] },
+    ],
+    blocks: [
+      ...(problem === undefined ? [] : [notice('warning', 'The workers start no further items.', problem)]),
+      ...(gap === undefined ? [] : [notice('neutral', `The list is incomplete: ${gap}.`)]),
+      facts({
+        Prefix: prefix && code(prefix),
+        Running: counts.running,
+        Failing: problems(counts.failing),
+        Invalid: problems(counts.invalid),
+        Unowned: problems(counts.unowned),
+      }),
+      table({
+        title: 'Workers',
+        ...paged(request, workers, 'workers'),
+        id: ({ lease }) => lease,
+        empty: 'The set has no workers.',
+        columns: {
+          Worker: ({ name = '' }) => clientLink(name),
+          State: workerState,
+          Items: (worker) => worker.items,
+          Address: ({ address }) => address && code(address),
+          Lease: ({ lease }) => leaseLink(lease),
+        },
+      }),
+      itemTable(page),
+    ],
+    refreshMs,
+  };
+}
+
+function itemTable(page: Contents['page']): Block {
   return table({
     title: 'Items, those with a problem first',
-    ...paged(request, found),
+    ...page,
     id: ({ id }) => id,
     empty: 'No item matches. Each key under the prefix is an item.',
     columns: {

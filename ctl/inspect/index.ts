@@ -68,4 +68,5 @@ export { displayedState, openSchedule, readCurrentRun, readSchedulePage, timingT
 export { type ServiceInfo, services } from './services.js';
 export { failuresText, readFailingElections } from './stuck.js';
 export { ITEM_STATES } from '#common/recipes/item-state.js';
-export { type ItemInfo, shownKey, waitText, workSetDetails, workSets } from './work-sets.js';
+export { type ItemPage, readItemPage } from './work-set-page.js';
+export { type ItemInfo, type WorkSetWorker, shownKey, waitText, workSetDetails, workSets } from './work-sets.js';

@@ -210,7 +210,8 @@ async function countFailures(
   return { failing: countOf('failing'), invalid: countOf('invalid'), unstored: ids.size - failures.size };
 }
 
-async function readKey(
+/** Returns the key, relative to `prefix`, if it exists. */
+export async function readKey(
   { admin, namespace }: Scope,
   prefix: string,
   key: string,
@@ -250,11 +251,11 @@ async function mapInSlices<From, To>(all: readonly From[], convert: (one: From) 
 }
 
 /** `entry` is the item's key, unless the user may not read it. */
-function itemOf(
+export function itemOf(
   id: string,
-  entry: Entry | undefined,
+  entry: { readonly key: Buffer; readonly modRevision?: number } | undefined,
   keys: Pick<SetKeys, 'owners' | 'failures'>,
-  memory: Memory,
+  memory: Pick<Memory, 'items'>,
 ): ItemInfo {
   const { token, worker } = keys.owners.get(id) ?? {};
   const remembered = memory.items.get(id);

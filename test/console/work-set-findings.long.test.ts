@@ -237,6 +237,19 @@ describe.runIf(requirePeer('quorate'))('items-failing', () => {
     expect([runs, await watch(25)]).toEqual([2, ['']]);
   });
 
+  it('has the same pages in the console for a large set as for a search that reads all items', async () => {
+    const { join, kv, clock, screen } = await startSet(2_010);
+    await kv.put('tenants/t9', '"text"');
+    await join('a', (item) => (item.key === 't70' ? fail() : undefined));
+    await clock.advance(5_000);
+    const contentOf = async (params: object) => {
+      const { blocks } = await screen('work-set', { name: SET, ...params });
+      return JSON.stringify(blocks).replaceAll(/,"search":"t"|"search":"t",/g, '');
+    };
+    for (const params of [{}, { from: '50' }, { from: '2000' }, { state: 'invalid' }, { state: 'running' }])
+      expect(JSON.parse(await contentOf(params))).toEqual(JSON.parse(await contentOf({ ...params, search: 't' })));
+  });
+
   it('is not reported for a value that only the newest worker accepts', async () => {
     const { join, client, kv, watch } = await startSet(0);
     for (const name of ['a', 'b', 'c']) await join(name, untilLost);

@@ -9,12 +9,20 @@ import type { ByteString } from '../../lib/bytes.js';
 import { prefixKeyRange } from '../../state/model/key-range.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { RecipeObject } from '../recipe-index.js';
-import { type FailingWork, rarestFirst } from './failing-work.js';
-import { type LostFailures, REMEMBERED_MS } from './lost-failures.js';
+import { type Failing, type FailingWork, rarestFirst } from './failing-work.js';
+import { type LostFailure, type LostFailures, REMEMBERED_MS } from './lost-failures.js';
 import { outcomeText } from './outcome.js';
 import { FAILURES_MIN } from './run-history.js';
 import { deletedKeys, itemRevisions } from './work-set.js';
-import { countUnder, type ProblemItem, recordOf, STUCK_MS, type StuckWork, type WorkState } from './work-state.js';
+import {
+  countUnder,
+  type ForeignKeys,
+  type ProblemItem,
+  recordOf,
+  STUCK_MS,
+  type StuckWork,
+  type WorkState,
+} from './work-state.js';
 
 /** The most stored failures of a set that are counted, which is twice the default of `maxKeys`, and that are named. */
 export const STORED_FAILURES_MAX = { counted: 200_000, named: 2_000 } as const;
@@ -37,71 +45,41 @@ export interface SetFailures {
   readonly unstored: readonly ProblemItem[];
 }
 
-export function failingItemsOf(
-  state: WorkState,
-  { lost, failing }: FailureSources,
-  set: RecipeObject,
-  now: number,
-): SetFailures {
+type Counts = Record<ItemState, number>;
+
+/** What the member knows of a set beyond its keys. */
+interface Memory {
+  readonly lost: ReadonlyMap<ByteString, LostFailure>;
+  readonly killers: ReadonlyMap<ByteString, Failing>;
+  readonly itemKeys: ForeignKeys | undefined;
+}
+
+export function failingItemsOf(state: WorkState, sources: FailureSources, set: RecipeObject, now: number): SetFailures {
   const { keyIndex } = state.machine;
   const directory = set.prefix + FAILURES;
-  const memory = lost.of(set.prefix);
-  const killers = failing.killersOf(set.prefix, now);
-  const itemKeys = memory.itemKeys ?? killers.itemKeys;
+  const { failures: lost, itemKeys: knownKeys } = sources.lost.of(set.prefix);
+  const { items: killers, itemKeys: expiredKeys } = sources.failing.killersOf(set.prefix, now);
+  const itemKeys = knownKeys ?? expiredKeys;
   const isOwned = (id: ByteString): boolean => keyIndex.live(set.prefix + OWNERS + id) !== undefined;
   const isStored = (id: ByteString): boolean => keyIndex.live(directory + id) !== undefined;
-  // Each worker tries an invalid value, because its schema may be newer.
-  const lasts = ({ kind, failures }: Head, since: number): boolean =>
-    kind === 'invalid' ? state.ageOf(since) >= STUCK_MS : failures >= FAILURES_MIN;
-  const counts = { failing: 0, invalid: 0, unowned: 0, running: 0 };
-  let oldest = Infinity;
-
-  const revisionOf = itemRevisions(state, itemKeys);
-  const hasWorkers = countUnder(state, set.prefix + WORKERS) > 0;
-  const isDeleted = hasWorkers ? () => false : deletedKeys(state, set.prefix, itemKeys);
-  /** Workers delete the failure of a changed or deleted item. A long requested wait has no lease, and so outlasts them. */
-  const stateOf = (id: ByteString, { kind }: Head, { modRevision: revision }: KeyValue): ItemState => {
-    if (hasWorkers) return itemState({ failure: { kind }, isOwned: true });
-    if (isDeleted(id) || state.ageOf(revision) >= REMEMBERED_MS) return 'unowned';
-    return itemState({ failure: { kind, revision }, isOwned: false, itemRevision: revisionOf(id) });
-  };
-
-  const stored: KeyValue[] = [];
-  const addStored = (id: ByteString, kv: KeyValue): void => {
-    const failure = headOf(kv);
-    if (failure === undefined || id.length > ITEM_ID_BYTES_MAX) return;
-    const verdict = stateOf(id, failure, kv);
-    if (!hasError(verdict)) return;
-    const earlier = memory.failures.get(id);
-    const since = earlier?.since ?? kv.createRevision;
-    counts[verdict] += 1;
-    oldest = Math.min(oldest, since);
-    if (stored.length === STORED_FAILURES_MAX.named) return;
-    const isWaiting = kv.lease === 0n && state.ageOf(since) >= STUCK_MS;
-    const hasLasted = killers.items.has(id) || (earlier !== undefined && lasts(earlier, since));
-    if (isWaiting || hasLasted || lasts(failure, since)) stored.push(kv);
-  };
-  let visited = 0;
-  keyIndex.everyLive(prefixKeyRange(directory), (kv) => {
-    addStored(kv.key.slice(directory.length), kv);
-    visited += 1;
-    return visited < STORED_FAILURES_MAX.counted;
-  });
-
+  const stored = readStored(state, set.prefix, { lost, killers, itemKeys });
+  const { counts } = stored;
+  let ageMs = state.ageOf(stored.oldest);
   const unstored = new Map<ByteString, ProblemItem>();
   const lasting: ProblemItem[] = [];
-  for (const [id, failure] of memory.failures) {
-    const isLasting = lasts(failure, failure.since);
+
+  for (const [id, failure] of lost) {
+    const isLasting = lasts(state, failure, failure.since);
     if (isStored(id) || isOwned(id) || !(isLasting || failure.kind === 'invalid')) continue;
     const item = itemOf(id, failure);
     counts[itemState({ failure, isOwned: false })] += 1;
-    oldest = Math.min(oldest, failure.since);
+    ageMs = Math.max(ageMs, state.ageOf(failure.since));
     unstored.set(id, item);
     if (isLasting) lasting.push(item);
   }
 
-  let ageMs = state.ageOf(oldest);
-  for (const [id, { series, ...item }] of killers.items) {
+  const revisionOf = itemRevisions(state, itemKeys);
+  for (const [id, { series, ...item }] of killers) {
     const failure = { kind: 'error', revision: series.newest.token } as const;
     const verdict = itemState({ failure, isOwned: isOwned(id), itemRevision: revisionOf(id) });
     if (isStored(id) || unstored.has(id) || !hasError(verdict)) continue;
@@ -118,9 +96,56 @@ export function failingItemsOf(
   const { invalid } = counts;
   return {
     problem: { code: 'items-failing', count: counts.failing + invalid, invalid, ageMs, itemKeys, ...set },
-    lasting: () => rarestFirst([...lasting, ...stored.flatMap(decode)]),
+    lasting: () => rarestFirst([...lasting, ...stored.lasting.flatMap(decode)]),
     unstored: [...unstored.values()],
   };
+}
+
+/** Counts the stored failures. `oldest` is the revision at which the first of their items began to fail. */
+function readStored(
+  state: WorkState,
+  prefix: ByteString,
+  { lost, killers, itemKeys }: Memory,
+): { readonly counts: Counts; readonly oldest: number; readonly lasting: readonly KeyValue[] } {
+  const directory = prefix + FAILURES;
+  const hasWorkers = countUnder(state, prefix + WORKERS) > 0;
+  const revisionOf = itemRevisions(state, itemKeys);
+  const isDeleted = hasWorkers ? () => false : deletedKeys(state, prefix, itemKeys);
+  // Workers delete the failure of a changed or deleted item. A long requested wait has no lease, and so outlasts them.
+  const stateOf = (id: ByteString, { kind }: Head, { modRevision: revision }: KeyValue): ItemState => {
+    if (hasWorkers) return itemState({ failure: { kind }, isOwned: true });
+    if (isDeleted(id) || state.ageOf(revision) >= REMEMBERED_MS) return 'unowned';
+    return itemState({ failure: { kind, revision }, isOwned: false, itemRevision: revisionOf(id) });
+  };
+  const counts = { failing: 0, invalid: 0, unowned: 0, running: 0 };
+  const lasting: KeyValue[] = [];
+  let oldest = Infinity;
+  const add = (id: ByteString, kv: KeyValue): void => {
+    const failure = headOf(kv);
+    if (failure === undefined || id.length > ITEM_ID_BYTES_MAX) return;
+    const verdict = stateOf(id, failure, kv);
+    if (!hasError(verdict)) return;
+    const earlier = lost.get(id);
+    const since = earlier?.since ?? kv.createRevision;
+    counts[verdict] += 1;
+    oldest = Math.min(oldest, since);
+    if (lasting.length === STORED_FAILURES_MAX.named) return;
+    const isWaiting = kv.lease === 0n && state.ageOf(since) >= STUCK_MS;
+    const hasLasted = killers.has(id) || (earlier !== undefined && lasts(state, earlier, since));
+    if (isWaiting || hasLasted || lasts(state, failure, since)) lasting.push(kv);
+  };
+  let visited = 0;
+  state.machine.keyIndex.everyLive(prefixKeyRange(directory), (kv) => {
+    add(kv.key.slice(directory.length), kv);
+    visited += 1;
+    return visited < STORED_FAILURES_MAX.counted;
+  });
+  return { counts, oldest, lasting };
+}
+
+/** Whether a failure is a finding. Each worker first tries an invalid value, because its schema may be newer. */
+function lasts({ ageOf }: WorkState, { kind, failures }: Head, since: number): boolean {
+  return kind === 'invalid' ? ageOf(since) >= STUCK_MS : failures >= FAILURES_MIN;
 }
 
 function headOf(kv: KeyValue): Head | undefined {
