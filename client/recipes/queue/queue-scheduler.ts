@@ -134,7 +134,13 @@ export class QueueScheduler {
       this.#refused.delete(id);
       this.#setDueTime(id, nextAt);
     };
-    for await (const batch of deps.watch({ prefix }, { initial: true, signal })) {
+    const watch = deps.watch({ prefix }, { initial: true, signal });
+    // A watch misses a rollback of the members' disks if the revision has caught up, so a reconnect reads all schedules again.
+    watch.onResumed(() => {
+      watch.close();
+      void this.#worker.spawn(this.#watchSchedules());
+    });
+    for await (const batch of watch) {
       if (batch.kind === 'resync') this.#dueTimes.clear();
       else if (batch.kind === 'initial') for (const { key } of batch.entries) onKey(key, true);
       else if (batch.kind === 'events')

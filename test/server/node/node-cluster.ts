@@ -143,8 +143,7 @@ export class NodeCluster {
     const clusterId = this.#clusterId;
     const process = this.clock.process();
     const features = this.releaseOf(id);
-    const identityFile = this.#identities.get(id) ?? new MemoryIdentityFile();
-    this.#identities.set(id, identityFile);
+    const identityFile = this.identityFile(id);
     const store = await openMemberStore({
       engine: this.#engineOn(this.disk(id), id),
       identityFile,
@@ -256,6 +255,12 @@ export class NodeCluster {
     });
     this.#disks.set(id, disk);
     return disk;
+  }
+
+  identityFile(id: bigint): MemoryIdentityFile {
+    const file = this.#identities.get(id) ?? new MemoryIdentityFile();
+    this.#identities.set(id, file);
+    return file;
   }
 
   /** Copies a member's disk, and returns a function that restores the copy while the member is down. */

@@ -1,0 +1,119 @@
+/** A queue whose consumer keeps running while the cluster returns to an earlier state. */
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import type { Client } from '../../../../client/index.js';
+import { successorId } from '../../../../common/cluster-lineage.js';
+import { restoreMember } from '../../../../server/backup/restore-member.js';
+import { seededRandom } from '../../../../server/lib/random.js';
+import { LeasedKeys } from '../../../../server/state/lease/leased-keys.js';
+import { LAST_RESERVED } from '../../../../server/state/model/caller.js';
+import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
+import { BoltReader } from '../../../../server/storage/etcd-snapshot/bolt-reader.js';
+import { SdkCluster } from '../../sdk-cluster.js';
+
+const CLUSTER_ID = 0x1234_5678_9abc_def0n;
+/** Idle ticks cost most of the CPU time. */
+const TICKS = { heartbeatMs: 250, electionMs: 1_000 };
+const TIMING = { every: 10_000 };
+const queueOf = (client: Client) => client.queue('jobs', { value: z.string() });
+
+async function start() {
+  const cluster = new SdkCluster(1, { clusterId: CLUSTER_ID, ...TICKS });
+  onTestFinished(() => cluster.nodes.stopAll());
+  await cluster.startAll();
+  const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimer(resolve, ms));
+  return { cluster, sleep, advanceTo: (ms: number) => cluster.run(sleep(ms - cluster.clock.now())) };
+}
+
+async function backUp({ nodes }: SdkCluster): Promise<Buffer> {
+  const reader = await nodes.member(1n).kv.admin.openBackup();
+  const pieces: Buffer[] = [];
+  for await (const piece of reader.pieces) pieces.push(piece);
+  await reader.close();
+  return Buffer.concat(pieces);
+}
+
+async function restore({ clock }: SdkCluster, backup: Buffer): Promise<SdkCluster> {
+  const clusterId = successorId(CLUSTER_ID, 'restored', 9n);
+  const restored = new SdkCluster(1, { clock, clusterId, seed: 2, ...TICKS });
+  onTestFinished(() => restored.nodes.stopAll());
+  const leased = new LeasedKeys();
+  const restoring = restoreMember({
+    backup: new BoltReader((position, bytes) => backup.subarray(position, position + bytes)),
+    newEngine: () => new MemoryEngine(restored.nodes.disk(1n)),
+    identityFile: restored.nodes.identityFile(1n),
+    identity: { clusterId, memberId: 1n },
+    members: [{ id: 1n, name: 'm1', peerUrls: [], clientUrls: [] }],
+    pendingRestore: { name: '', peerUrls: [], restoreId: 'r', others: [], waitsFor: 'none', isImport: false },
+    clear: () => Promise.resolve(),
+    newKey: () => 'key',
+    attachLease: (key, lease) => leased.attach(key, lease),
+    lastReservedId: LAST_RESERVED,
+    nowMs: clock.wallTime(),
+  });
+  await restored.run(restoring);
+  await restored.startAll();
+  return restored;
+}
+
+it('after a restore from a backup, groups keep their order, the limit holds, and schedules continue', async () => {
+  const { cluster, sleep, advanceTo } = await start();
+  let serving = cluster;
+  const client = await cluster.connect({ transport: { connect: (address) => serving.network.connect(address) } });
+  const queue = queueOf(client);
+  const jobs = ['a1', 'b1', 'c1', 'a2', 'b2', 'c2', 'a3', 'b3', 'c3'];
+  for (const id of jobs) await cluster.run(queue.add(id, { id, group: id.charAt(0) }));
+  await cluster.run(queue.schedule('report', TIMING, 's', { group: 's' }));
+  const started: string[] = [];
+  let [running, runningMax] = [0, 0];
+  void queue.process(
+    async ({ value, scheduledAt }) => {
+      started.push(scheduledAt === undefined ? value : `s${Number(scheduledAt) / 1_000}`);
+      runningMax = Math.max(runningMax, (running += 1));
+      await sleep(500);
+      running -= 1;
+    },
+    { concurrency: 4, globalConcurrency: 2, ttl: 5_000 },
+  );
+  await cluster.nodes.until(() => started.length === 2);
+  const backup = await cluster.run(backUp(cluster));
+  await advanceTo(11_000);
+  expect(started.splice(0).toSorted()).toEqual([...jobs.toSorted(), 's10']);
+  await cluster.run(queue.unschedule('report'));
+
+  cluster.crash(1n);
+  await advanceTo(21_000);
+  serving = await restore(cluster, backup);
+  await advanceTo(41_000);
+  const startedOf = (group: string): string => started.filter((value) => value.startsWith(group)).join();
+  expect(['a', 'b', 'c', 's'].map(startedOf)).toEqual(['a1,a2,a3', 'b1,b2,b3', 'c1,c2,c3', 's20,s30,s40']);
+  expect(runningMax).toBe(2);
+  expect(await serving.run(queue.stats())).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, consumers: 1 });
+});
+
+it.each<[string, (client: Client) => Promise<unknown>]>([
+  ['its deletion', (client) => queueOf(client).unschedule('report')],
+  ['a later due time', (client) => queueOf(client).schedule('report', { every: 3_600_000 }, 's')],
+])(
+  'a schedule runs after a rollback of the disks has undone %s, although the revision has caught up',
+  async (_, edit) => {
+    const { cluster, advanceTo } = await start();
+    const consumer = await cluster.connect();
+    const other = await cluster.connect({ transport: cluster.quiet, random: seededRandom(9) });
+    const started: number[] = [];
+    await cluster.run(queueOf(other).schedule('report', TIMING, 's'));
+    void queueOf(consumer).process(({ scheduledAt }) => started.push(Number(scheduledAt)));
+    await advanceTo(3_000);
+    const rollBack = cluster.nodes.copyDisk(1n);
+    await cluster.run(edit(other));
+    await advanceTo(3_500);
+    cluster.crash(1n);
+    rollBack();
+    cluster.network.fault = () => 'cutBefore';
+    await cluster.startAll();
+    for (const value of 'abc') await cluster.run(other.kv.put('busy', value));
+    cluster.network.fault = () => 'none';
+    await advanceTo(21_000);
+    expect(started).toEqual([10_000, 20_000]);
+  },
+);
