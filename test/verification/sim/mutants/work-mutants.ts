@@ -5,6 +5,8 @@ import type { Mutant } from './mutant.js';
 const FEED = 'client/recipes/feed/feed.ts';
 const QUEUE = 'state/txn/queue.ts';
 const QUEUE_WRITER = 'state/txn/queue-writer.ts';
+const SCHEDULE_STATE = 'client/recipes/queue/schedule-state.ts';
+const SCHEDULE_RACES = 'test/client/recipes/queue/schedule-races.slow.test.ts';
 
 export const WORK_MUTANTS: readonly Mutant[] = [
   {
@@ -110,6 +112,27 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     focus: QUEUE_GROUPS,
     hazard: 'A consumer that opens a slot gets a job beyond `globalConcurrency`.',
     replacements: [{ file: QUEUE_WRITER, find: 'this.#hasRoom(replaces ? 0 : 1)', replace: 'this.#hasRoom(0)' }],
+  },
+  {
+    name: 'queue schedule: its key is not compared',
+    test: { file: SCHEDULE_RACES, title: 'adds no second job for a due time' },
+    hazard: 'A late transaction of an earlier consumer adds a second job for a due time.',
+    replacements: [{ file: SCHEDULE_STATE, find: '[isUnchanged(kv), countIn', replace: '[countIn' }],
+  },
+  {
+    name: 'queue schedule: its jobs are not compared',
+    test: { file: SCHEDULE_RACES, title: 'adds no job beside a triggered one' },
+    hazard: 'A due time and `trigger` each add a job at the same time.',
+    replacements: [{ file: SCHEDULE_STATE, find: 'countIn(keys.ids).equals(jobs), ', replace: '' }],
+  },
+  {
+    name: 'queue schedule: an unfinished job is ignored',
+    test: {
+      file: 'test/client/recipes/queue/schedules.slow.test.ts',
+      title: 'waits without writes for the earlier job',
+    },
+    hazard: 'The jobs of a schedule pile up behind a slow one.',
+    replacements: [{ file: SCHEDULE_STATE, find: 'jobs > deadLetters', replace: 'jobs > deadLetters + 1' }],
   },
   {
     name: 'feed committed before its batch',
