@@ -283,6 +283,30 @@ describe('the checks of groups and limits', () => {
   });
 });
 
+describe('the checks of schedules', () => {
+  const base = planOf('queue', { ms: 0 }, {}, { kind: 'trigger', at: 8_000, ms: 0, target: 1 });
+  const services = base.services.map((one) => ({ ...one, hasSchedules: true as const }));
+  const plan: Plan = { ...base, processes: 1, services };
+  const adds = (client: Client, ...seconds: readonly string[]): Promise<unknown> => {
+    const queue = client.queue('s0');
+    return Promise.all(seconds.map((at) => queue.add(0, { id: `schedule:tenant0:2030-01-01T00:00:${at}.000Z` })));
+  };
+
+  it('report nothing for a correct client', async () => {
+    expect(checksOf(await runPlan(correct, plan))).toEqual([]);
+  });
+
+  it.each<[string, (client: Client) => Promise<unknown>]>([
+    ['due-time-repeats', (client) => adds(client, '10')],
+    ['job-before-due-time', (client) => adds(client, '59')],
+    ['two-unfinished-jobs', (client) => adds(client, '01', '02')],
+    ['no-progress', (client) => client.queue('s0').schedule('tenant1', { every: 3_600_000 }, 0)],
+  ])('report %s for a faulty client', async (check, act) => {
+    const faulty = productWith((client, { sleep }) => sleep(12_000).then(() => act(client)));
+    expect(checksOf(await runPlan(faulty, plan))).toContain(check);
+  });
+});
+
 describe('the checks of a work set', () => {
   const edit = (kind: Fault['kind']): Fault => ({ kind, at: 1_000, ms: 0, target: 0 });
   const anything = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } };

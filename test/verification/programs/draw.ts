@@ -17,6 +17,7 @@ import {
   type Plan,
   type Recipe,
   RECORDED,
+  SCHEDULE_EDITS,
   type Service,
   STEPS,
   STOP_CHECKS,
@@ -44,13 +45,29 @@ export function drawPlan(seed: number): Plan {
   const members = chance(random, 0.08) ? 3 : 1;
   const processes = pick(random, [1, 2, 2, 2, 3]);
   const faults = chance(random, hasCloser ? 0.3 : 0.8) ? drawOverlappingFaults(random) : drawScatteredFaults(random);
-  return withWorkSet({
+  const plan = withWorkSet({
     seed,
     members,
     processes,
     services: Array.from({ length: SERVICES }, (_, index) => drawService(seed, `s${index}`, hasCloser && index === 0)),
     faults: withBlock(streamOf(seed, 'block'), faults),
   });
+  return withSchedules(plan);
+}
+
+/** Usually gives the first queue schedules, and adds their edits. It has its own random stream. */
+function withSchedules(plan: Plan): Plan {
+  const { seed, services, faults } = plan;
+  const random = streamOf(seed, 'schedules');
+  const queue = services.find(({ recipe }) => recipe === 'queue');
+  if (queue === undefined || !chance(random, 0.6)) return plan;
+  const endsAt = Math.max(...faults.map(({ at, ms }) => at + ms));
+  const drawEdit = (): Fault => drawFault(random, [...SCHEDULE_EDITS, 'schedule'], random.below(endsAt + 1), 0);
+  return {
+    ...plan,
+    services: services.map((service) => (service === queue ? { ...service, hasSchedules: true } : service)),
+    faults: [...faults, ...Array.from({ length: random.below(EDITS_MAX) }, drawEdit)],
+  };
 }
 
 /** Usually adds a work set, and edits of its keys. Without them, the plan is the one that a recorded seed has had. */

@@ -4,7 +4,8 @@ import { retire } from './app.js';
 import { prepareBlock } from './blocks.js';
 import { queueOf } from './inputs.js';
 import { editItem } from './items.js';
-import { type Fault, isEdit } from './plan.js';
+import { type Fault, isEdit, isScheduleEdit } from './plan.js';
+import { editSchedule, jobOfItem } from './schedules.js';
 import type { App, World } from './world.js';
 
 type Repair = (() => void) | void;
@@ -36,6 +37,7 @@ export async function leasesOf({ operator, product }: World) {
 function inject(world: World, fault: Fault): Repair {
   const { cluster, plan } = world;
   if (isEdit(fault)) return editItem(world, fault);
+  if (isScheduleEdit(fault)) return editSchedule(world, fault);
   world.firstFaultAt = Math.min(world.firstFaultAt, world.now);
   switch (fault.kind) {
     case 'down':
@@ -105,7 +107,7 @@ function steal({ cluster, operator, services }: World): void {
   for (const service of services) {
     if (service.recipe === 'queue')
       queueOf(operator, service)
-        .release(String(service.calls.at(-1)?.item ?? 0))
+        .release(jobOfItem(service, service.calls.at(-1)?.item ?? 0))
         .catch(ignore);
     else if (service.recipe === 'workSet')
       operator.kv.delete(`work-sets/${service.name}/owners/${service.calls.at(-1)?.item}`).catch(ignore);

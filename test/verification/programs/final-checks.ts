@@ -6,6 +6,7 @@ import { blocksGroups } from './groups.js';
 import { APPROVAL_KEY, INPUT_PREFIX, produce, queueOf } from './inputs.js';
 import { runsCurrentItems } from './items.js';
 import { cronItem, PARTITIONS } from './recipes.js';
+import { checkCompletedJobs, hasRunLatestDueTimes, itemOfJob } from './schedules.js';
 import { hangsForGood } from './stalls.js';
 import { type App, type Call, callsFor, codeOf, isDone, isHeld, type ServiceRun, type World } from './world.js';
 
@@ -82,9 +83,10 @@ async function hasRecovered(world: World, service: ServiceRun): Promise<boolean>
       return Array.from({ length: world.inputs }, (_, input) => INPUT_PREFIX + input).every((key) => keys.has(key));
     }
     case 'queue': {
-      if (blocksGroups(service)) await checkDeadLetters(world, service);
+      if (mayBeBlocked(service)) await checkDeadLetters(world, service);
       const { ready, delayed, active } = await queueOf(world.operator, service).stats();
-      return ready + delayed + active === 0;
+      if (ready + delayed + active > 0) return false;
+      return !service.hasSchedules || hasRunLatestDueTimes(world, service);
     }
     case 'partitions': {
       const owners = service.calls.filter((call) => running.includes(call.app) && isHeld(call));
@@ -99,20 +101,26 @@ async function hasRecovered(world: World, service: ServiceRun): Promise<boolean>
   }
 }
 
-/** Also deletes the dead letters that block a group, as an operator would. */
+function mayBeBlocked(service: ServiceRun): boolean {
+  return blocksGroups(service) || service.hasSchedules === true;
+}
+
+/** Also deletes the dead letters that can block a group or a schedule, as an operator would. */
 async function checkDeadLetters(world: World, service: ServiceRun): Promise<void> {
   const queue = queueOf(world.operator, service);
   for await (const { id, error } of queue.deadLetters()) {
-    service.deadLetters.add(Number(id));
-    const calls = callsFor(service, Number(id));
+    const item = itemOfJob(service, id);
+    service.deadLetters.add(item);
+    const calls = callsFor(service, item);
     if (!calls.some((call) => allowed.isFailureOfWork(call, world.now)))
       world.report(`healthy-job-dead:${codeOf(calls.at(-1)?.error)}`, service, `job ${id}: ${error}`);
-    if (blocksGroups(service)) await queue.deleteDeadLetter(id);
+    if (mayBeBlocked(service)) await queue.deleteDeadLetter(id);
   }
 }
 
 async function checkJobs(world: World, service: ServiceRun): Promise<void> {
   await checkDeadLetters(world, service);
+  checkCompletedJobs(world, service);
   for (let job = 0; job < world.inputs; job += 1)
     if (!service.deadLetters.has(job) && !callsFor(service, job).some(isDone))
       world.report('job-vanishes', service, `job ${job}`);

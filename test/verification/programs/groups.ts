@@ -1,16 +1,16 @@
 /** The checks of a queue's groups and of its `globalConcurrency`. */
 import * as allowed from './exceptions.js';
 import { groupOf } from './inputs.js';
-import type { Plan } from './plan.js';
+import { isScheduleEdit, type Plan } from './plan.js';
 import { type Call, callsFor, isDone, isHeld, type ServiceRun, type World } from './world.js';
 
-/** Returns the plan whose queues have no groups and no limit. Its other draws stay the same. */
+/** Returns the plan whose queues have no groups, limit or schedules. Its other draws stay the same. */
 export function withPlainQueues(plan: Plan): Plan {
   const services = plan.services.map((service) => {
     const { globalConcurrency: _limit, skipDeadLetters: _skips, ...options } = service.options;
-    return { ...service, groups: undefined, options };
+    return { ...service, groups: undefined, hasSchedules: undefined, options };
   });
-  return { ...plan, services };
+  return { ...plan, services, faults: plan.faults.filter((fault) => !isScheduleEdit(fault)) };
 }
 
 /** Whether a dead letter of the queue stops its group until the operator deletes it. */

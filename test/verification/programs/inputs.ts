@@ -7,6 +7,11 @@ export const INPUT_PREFIX = 'input/';
 /** Callbacks that end with `watch` wait for a write to this key. */
 export const APPROVAL_KEY = 'approval';
 
+/** The items from this one on are the jobs of a queue's schedules. */
+export const FIRST_SCHEDULED_ITEM = 1_000;
+/** The options of the operator's edits. The timeout is longer than every outage. */
+export const WRITE = { timeout: 900_000 };
+
 /** A queue with groups also has this job without one. */
 const UNGROUPED_JOB = 3;
 
@@ -19,7 +24,7 @@ export function queueOf(client: Client, { name }: Pick<Service, 'name'>): Queue<
 }
 
 export function groupOf({ groups }: Service, job: number): string | undefined {
-  const hasGroup = groups !== undefined && job !== UNGROUPED_JOB;
+  const hasGroup = groups !== undefined && job !== UNGROUPED_JOB && job < FIRST_SCHEDULED_ITEM;
   return hasGroup ? `group-${job % groups}` : undefined;
 }
 

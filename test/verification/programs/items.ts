@@ -1,5 +1,6 @@
 /** The keys that work sets run, their edits during a program, and the checks that are specific to items. */
 import type { Client, StandardSchema, WorkSet } from '../../../client/index.js';
+import { WRITE } from './inputs.js';
 import type { Fault, Service } from './plan.js';
 import { type Call, callsFor, isHeld, type ServiceRun, type World } from './world.js';
 
@@ -9,8 +10,6 @@ const FIRST_ITEMS = 3;
 const ITEMS = 5;
 const INVALID = '"invalid"';
 const STOP_TIMEOUT_MS = 10_000;
-/** Longer than every outage. */
-const WRITE = { timeout: 900_000 };
 
 const NUMBER: StandardSchema<unknown, number> = {
   '~standard': {

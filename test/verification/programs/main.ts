@@ -11,7 +11,7 @@ import { runPlan as runFindingsPlan } from './findings/run.js';
 import { shrink as shrinkFindingsPlan } from './findings/shrink.js';
 import { withPlainQueues } from './groups.js';
 import type { Plan } from './plan.js';
-import { hasQueueGroups, loadProduct } from './product.js';
+import { hasGroupsAndSchedules, loadProduct } from './product.js';
 import { type Result, runPlan } from './run.js';
 import { drawPlan as drawSharedPlan, type Plan as SharedPlan, smallerPlans } from './shared-locks/plan.js';
 import { runPlan as runSharedPlan } from './shared-locks/run.js';
@@ -58,9 +58,9 @@ else await search(await contractFamily());
 async function contractFamily(): Promise<Family<Plan>> {
   const product = await loadProduct(checkout);
   const baseline = flags.baseline === undefined ? undefined : await loadProduct(flags.baseline);
-  const drawsGroups = [checkout, flags.baseline ?? checkout].every(hasQueueGroups);
+  const needsPlainQueues = ![checkout, flags.baseline ?? checkout].every(hasGroupsAndSchedules);
   return {
-    draw: (seed) => (drawsGroups ? drawPlan(seed) : withPlainQueues(drawPlan(seed))),
+    draw: (seed) => (needsPlainQueues ? withPlainQueues(drawPlan(seed)) : drawPlan(seed)),
     run: (plan) => (baseline === undefined ? runPlan(product, plan) : compare(product, baseline, plan)),
     shrink,
   };

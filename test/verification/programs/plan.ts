@@ -15,6 +15,9 @@ export const CLOSERS = ['awaited', 'unawaited', 'timer', 'errorHandler', 'abortH
 /** A callback reads `stopSignal.aborted`, or passes that signal to a watch, a lock or a read. */
 export const STOP_CHECKS = ['poll', 'watch', 'lock', 'get'] as const;
 
+/** The wall clock at the time 0. */
+export const STARTS_AT = new Date('2030-01-01T00:00:00Z');
+
 /** An `outageGrace` that outlasts the faults of every plan. */
 export const LONG_GRACE_MS = 900_000;
 
@@ -66,6 +69,8 @@ export interface Service {
   readonly options: Options;
   /** The number of groups over which a queue's jobs are spread. Default: the jobs have no group. */
   readonly groups?: number | undefined;
+  /** Whether a queue has schedules. At most one queue of a plan has them. */
+  readonly hasSchedules?: true | undefined;
   /** The callbacks use these in turn. */
   readonly behaviors: readonly Behavior[];
 }
@@ -75,8 +80,12 @@ export const STOPS = ['abort', 'close', 'kill'] as const;
 export const DISRUPTIONS = ['isolate', 'pause', 'steal', 'revoke', 'leaderKill', 'dropReply'] as const;
 /** The writes to the keys of the work sets. `rewriteKey` stores equal bytes. */
 export const EDITS = ['putKey', 'rewriteKey', 'invalidateKey', 'deleteKey'] as const;
+/** The calls that change or trigger a schedule of a queue. */
+export const SCHEDULE_EDITS = ['schedule', 'unschedule', 'trigger'] as const;
 /** A `block` is a pause that starts during a write of a callback, because few requests are pending at any fixed time. */
-export type FaultKind = (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS | typeof EDITS)[number] | 'block';
+export type FaultKind =
+  | (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS | typeof EDITS | typeof SCHEDULE_EDITS)[number]
+  | 'block';
 
 export interface Fault {
   readonly kind: FaultKind;
@@ -104,6 +113,10 @@ export function uses(service: Pick<Service, 'recipe'>, recipes: readonly Recipe[
 
 export function isEdit({ kind }: Fault): boolean {
   return EDITS.some((edit) => edit === kind);
+}
+
+export function isScheduleEdit({ kind }: Fault): boolean {
+  return SCHEDULE_EDITS.some((edit) => edit === kind);
 }
 
 export function hasFault(plan: Plan, ...kinds: readonly FaultKind[]): boolean {

@@ -32,8 +32,8 @@ export interface Product {
 
 const MODULES = ['client/index.js', 'client/integrations/fence/index.js', 'testing/index.js', 'proto/etcd/lease.js'];
 
-export function hasQueueGroups(checkout: string): boolean {
-  return existsSync(resolve(checkout, 'common/recipes/queue-groups.ts'));
+export function hasGroupsAndSchedules(checkout: string): boolean {
+  return existsSync(resolve(checkout, 'common/recipes/queue-schedules.ts'));
 }
 
 /** `others` are further modules, whose exports the result has too. */

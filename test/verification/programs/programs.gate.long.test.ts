@@ -37,7 +37,7 @@ it.skipIf(isGate).each([
   [20405, 'a job awaits close in an outage, and the client stays open to record it'],
   [21346, 'a partition worker stops at the end of an outage'],
 ])('seed %d passes, in which %s', async (seed) => {
-  // A work set, groups, `releaseOnDisconnect` or a callback that quits would change the timing that these seeds were recorded for.
+  // A work set, groups, schedules, `releaseOnDisconnect` or a callback that quits would change the timing that these seeds were recorded for.
   const plan = withPlainQueues(drawPlan(seed));
   const services = plan.services
     .filter(({ recipe }) => recipe !== 'workSet')

@@ -3,11 +3,11 @@ import type { Grant, Mutex, Op } from '../../../client/index.js';
 import { checkOnceResult } from './checks.js';
 import { INPUT_PREFIX, queueOf } from './inputs.js';
 import { workSetOf } from './items.js';
-import type { Recipe } from './plan.js';
+import { type Recipe, STARTS_AT } from './plan.js';
+import { itemOfJob } from './schedules.js';
 import { withCleanup } from './steps.js';
 import type { App, ServiceRun, Work, World } from './world.js';
 
-export const STARTS_AT = new Date('2030-01-01T00:00:00Z');
 export const PARTITIONS = 3;
 export const CRON_PERIOD_MS = 15_000;
 const CRON_RULE = '2,17,32,47 * * * * *';
@@ -70,7 +70,7 @@ export function recipeOf(world: World, app: App, service: ServiceRun): (callback
     },
     queue: (callback) =>
       queueOf(client, service).process(
-        (job) => callback({ ...owned(job, Number(job.id)), commit: commitWith(() => job.ackOp()) }),
+        (job) => callback({ ...owned(job, itemOfJob(service, job.id)), commit: commitWith(() => job.ackOp()) }),
         options,
       ),
     feed: (callback) =>

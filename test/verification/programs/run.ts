@@ -6,9 +6,9 @@ import { checkRecovery, checkShutdown } from './final-checks.js';
 import { type Harm, harmsOf } from './harms.js';
 import { produce } from './inputs.js';
 import { addFirstItems } from './items.js';
-import type { Plan } from './plan.js';
+import { type Plan, STARTS_AT } from './plan.js';
 import type { Product } from './product.js';
-import { STARTS_AT } from './recipes.js';
+import { addFirstSchedules } from './schedules.js';
 import { codeOf, type Finding, World } from './world.js';
 
 const FIRST_INPUTS = 6;
@@ -53,6 +53,7 @@ export async function runPlan(product: Product, plan: Plan): Promise<Result> {
 async function play(world: World): Promise<void> {
   while (world.inputs < FIRST_INPUTS) await world.cluster.advanceUntil(produce(world));
   await world.cluster.advanceUntil(addFirstItems(world));
+  await world.cluster.advanceUntil(addFirstSchedules(world));
   for (let slot = 0; slot < world.plan.processes; slot += 1) startApp(world, slot);
   await applyFaults(world);
   await world.cluster.advance(AFTERMATH_MS);

@@ -56,6 +56,7 @@ function smallerServices(service: Service): readonly Service[] {
   return [
     ...[...withoutOneItem(service.behaviors), ...simpler].map((behaviors) => ({ ...service, behaviors })),
     ...(service.groups === undefined ? [] : [{ ...service, groups: undefined }]),
+    ...(service.hasSchedules ? [{ ...service, hasSchedules: undefined }] : []),
     ...withoutOneKey(service.options).map((options) => ({ ...service, options })),
   ];
 }

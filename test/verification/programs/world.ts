@@ -100,6 +100,12 @@ export interface ServiceRun extends Service {
   /** For each `once` key, the index of the call whose result was returned. */
   readonly results: Map<number, number>;
   readonly deadLetters: Set<number>;
+  /** The stored schedules of a queue, with the time from which each has had its period. */
+  readonly schedules: Map<string, { readonly periodMs: number; readonly since: number }>;
+  /** The IDs of the schedules' jobs, in the order of their items. */
+  readonly scheduledJobs: string[];
+  /** The state of each job of a schedule, as the queue's keys show it. */
+  readonly jobStates: Map<string, 'unfinished' | 'completed' | 'dead'>;
 }
 
 /** The error of a callback that fails by itself. */
@@ -119,7 +125,7 @@ export class World {
   inputs = 0;
   /** The stored value of each item of the work sets. */
   readonly itemValues = new Map<number, string>();
-  /** Resolves when all edits of the items so far are stored. */
+  /** Resolves when all edits of items and schedules so far are stored. */
   edits: Promise<void> = Promise.resolve();
   /** From this time on, no fault is active, and all callbacks are short and correct. */
   calmAt = Infinity;
@@ -141,6 +147,9 @@ export class World {
       rejections: new Set(),
       results: new Map(),
       deadLetters: new Set(),
+      schedules: new Map(),
+      scheduledJobs: [],
+      jobStates: new Map(),
     }));
   }
 

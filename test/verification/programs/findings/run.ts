@@ -1,6 +1,6 @@
 /** Runs a plan on a test cluster, and checks the findings of all members at every virtual second. */
 import type { VirtualCluster } from '../../../../testing/cluster.js';
-import { STARTS_AT } from '../recipes.js';
+import { STARTS_AT } from '../plan.js';
 import type { Result } from '../run.js';
 import { Alerts, pendingMsOf } from './alerts.js';
 import { startApp } from './app.js';
