@@ -20,8 +20,9 @@
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
- * npm run bench -- queue [--part drain,add,latency] [--jobs 20000] [--groups 0,300,10000] [--rounds 3]
- *                        [--seconds 0.5, for add] [--only quorate-1,quorate-3,groupmq,graphile-worker,pg-boss,bullmq]
+ * npm run bench -- queue [--part drain,add,latency,schedules] [--jobs 20000] [--schedules 10000]
+ *                        [--groups 0,300,10000] [--rounds 3] [--seconds 0.5, for add]
+ *                        [--only quorate-1,quorate-3,groupmq,graphile-worker,pg-boss,bullmq]
  * npm run bench -- work-set [--keys 1000,10000] [--workers 10] [--rounds 5] [--only rocksdb, also classic-level]
  * npm run bench -- fence [--seconds 0.5] [--rounds 9] [--baseline CHECKOUT]
  * npm run bench -- advisory [--seconds 0.5] [--rounds 5] [--warm-up 10]
@@ -120,6 +121,7 @@ const { positionals, values } = parseArgs({
     part: { type: 'string' },
     depth: { type: 'string' },
     jobs: { type: 'string' },
+    schedules: { type: 'string' },
     groups: { type: 'string' },
     workers: { type: 'string' },
     member: { type: 'string' },
@@ -245,6 +247,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
       systems: chosen('only', values.only, QUEUE_SYSTEMS),
       parts: chosen('part', values.part, QUEUE_PARTS),
       jobs: positive('jobs', values.jobs ?? '20000'),
+      schedules: positive('schedules', values.schedules ?? '10000'),
       groupCounts: chosen('groups', values.groups, ['0', '300', '10000']).map(Number),
       nodeArgs,
     }),

@@ -6,6 +6,7 @@ import { RemoteProcess } from '../../../harness/remote-process.js';
 import { cpuMicrosOf, invalidResult } from '../lineup.js';
 import { CALLERS } from '../recipes.js';
 import type { ClientRequest, Consumed, Library, Start } from './client-process.js';
+import { type DueTimes, measureDueTime, type ScheduleLoad } from './schedules.js';
 
 export const CONSUMERS = 3;
 const DRAIN_TIMEOUT_MS = 120_000;
@@ -83,13 +84,26 @@ export class Clients {
     return this.#producer.call({ kind: 'latency', jobs, groups });
   }
 
+  /** Only for Quorate. The consumers run the jobs while one of them adds the others. */
+  async dueTime(load: ScheduleLoad): Promise<DueTimes> {
+    const name = await this.#openQueue([this.#producer, ...this.#consumers]);
+    await this.#callConsumers({ kind: 'consume' });
+    const times = await measureDueTime(this.#server.endpoint, name, load);
+    await this.#producer.call({ kind: 'until-drained' });
+    const starts = (await this.#callConsumers<Consumed>({ kind: 'stop' })).flatMap((one) => one.starts);
+    this.#verify(starts, load.schedules, 0);
+    return times;
+  }
+
   end(): void {
     for (const client of [this.#producer, ...this.#consumers]) client.end();
   }
 
-  async #openQueue(clients: readonly Client[]): Promise<void> {
+  async #openQueue(clients: readonly Client[]): Promise<string> {
     queueCount += 1;
-    for (const client of clients) await client.call({ kind: 'open', name: `bench${queueCount}` });
+    const name = `bench${queueCount}`;
+    for (const client of clients) await client.call({ kind: 'open', name });
+    return name;
   }
 
   #callConsumers<T>(request: ClientRequest): Promise<T[]> {

@@ -16,13 +16,14 @@ import { installPeers, PEER_PACKAGES } from './peer-packages.js';
 const CLUSTERS = ['quorate-1', 'quorate-3'] as const;
 type System = (typeof CLUSTERS)[number] | Peer;
 export const QUEUE_SYSTEMS: readonly System[] = [...CLUSTERS, ...PEERS];
-export const QUEUE_PARTS = ['drain', 'add', 'latency'] as const;
+export const QUEUE_PARTS = ['drain', 'add', 'latency', 'schedules'] as const;
 
 const PEER_GROUPS = 300;
 const PEER_RATIOS_MIN = { 'quorate-1': 1.5, 'quorate-3': 0.7 } as const;
 const GROUPED_RATIO_MIN = 0.8;
 /** The JIT compiler of a server or client in Node.js needs this many measurements to reach a steady rate. */
 const WARM_UPS_MIN = 3;
+const DUE_SECONDS_MAX = 10;
 const LONE_JOBS = 200;
 /** pg-boss and Graphile Worker need this release. */
 const NODE_MAJOR_MIN = 22;
@@ -36,6 +37,8 @@ export interface Settings extends Schedule {
   readonly parts: readonly (typeof QUEUE_PARTS)[number][];
   /** The size of each backlog. */
   readonly jobs: number;
+  /** The number of schedules that are due in the same second. */
+  readonly schedules: number;
   /** The numbers of groups in Quorate's rows. 0 is a queue without groups. */
   readonly groupCounts: readonly number[];
   /** Node.js flags for Quorate's members and clients. */
@@ -68,6 +71,7 @@ export async function runQueues(settings: Settings): Promise<void> {
     for (const system of settings.systems) rows.push(...(await startRows(system, settings, cleanups)));
     if (settings.parts.includes('drain')) console.log(`\n${await drainReport(rows, settings)}`);
     if (settings.parts.includes('latency')) console.log(`\n${await latencyReport(rows)}`);
+    if (settings.parts.includes('schedules')) console.log(`\n${await schedulesReport(rows, settings)}`);
     // This part is last, because its jobs stay in the queues.
     if (settings.parts.includes('add')) console.log(`\n${await addReport(rows, settings)}`);
   } finally {
@@ -167,6 +171,23 @@ async function latencyReport(rows: readonly Row[]): Promise<string> {
     cells.push([system, String(groups), spreadOf(latencies).median.toFixed(2)]);
   }
   return `from add to the start of a lone job on an idle queue\n${aligned([['system', 'groups', 'p50 ms'], ...cells])}`;
+}
+
+async function schedulesReport(rows: readonly Row[], { schedules }: Settings): Promise<string> {
+  const cells = [];
+  const verdicts = [];
+  for (const { system, groups, clients } of rows.filter((row) => !isPeer(row.system))) {
+    const { storedPerSecond, addedMs } = await clients.dueTime({ schedules, groups });
+    const seconds = addedMs / 1_000;
+    cells.push([system, String(groups), storedPerSecond.toFixed(0), seconds.toFixed(2)]);
+    const target = `${system} with ${groups || 'no'} groups: all jobs added within ${DUE_SECONDS_MAX} s`;
+    verdicts.push(verdictLine(seconds <= DUE_SECONDS_MAX, target, spreadOf([seconds])));
+  }
+  return [
+    `${schedules} schedules with a rule in a time zone are due in the same second`,
+    aligned([['system', 'groups', 'schedule calls/s', 's until all jobs are added'], ...cells]),
+    ...verdicts,
+  ].join('\n');
 }
 
 function rateOf({ rounds }: Result): Spread {
