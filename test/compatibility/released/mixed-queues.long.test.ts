@@ -1,4 +1,4 @@
-/** Batches, groups and limits of queues beside the members and the SDK of the previous release. */
+/** Batches, groups, limits and schedules of queues beside the members and the SDK of the previous release. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createDeferred } from '../../../common/deferred.js';
@@ -11,6 +11,7 @@ import { buildRelease, needsHistory, PREVIOUS_RELEASE, releasedSdk } from './old
 const PATIENT = { timeout: 60_000 };
 const BACKLOG = 600;
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
+const EACH_SECOND = { every: 1_000 };
 const UNSUPPORTED = { code: 'UNSUPPORTED', outcome: 'notApplied' };
 
 type Jobs = Queue<string>;
@@ -32,9 +33,10 @@ async function consume(
   const ended = queue.process(run, { ttl: 60_000, ...options, signal: stop.signal });
   await expect.poll(() => queue.stats(), PATIENT).toMatchObject({ consumers: consumers + 1 });
   return async () => {
+    const before = await queue.stats();
     stop.abort();
     await ended;
-    await expect.poll(() => queue.stats(), PATIENT).toMatchObject({ consumers });
+    await expect.poll(() => queue.stats(), PATIENT).toMatchObject({ consumers: before.consumers - 1 });
   };
 }
 
@@ -66,6 +68,26 @@ async function shareBacklog(current: Client, old: Client, name: string): Promise
   expect(aheadKey).toBeDefined();
 }
 
+/** Requires that schedules add each due time once, and can be triggered, edited and deleted. */
+async function runSchedules(client: Client, name: string): Promise<void> {
+  const queue = client.queue<string>(name);
+  const ids = ['a', 'b', 'c'];
+  const jobs: Job<string>[] = [];
+  const countOf = (value: string): number => jobs.filter((job) => job.value === value).length;
+  await queue.schedule('a', { rule: '0 0 1 1 *', timezone: 'Asia/Tokyo' }, 'triggered');
+  expect(await queue.trigger('a')).toMatchObject({ added: true });
+  expect(await queue.trigger('a')).toMatchObject({ added: false });
+  for (const id of ids) await queue.schedule(id, EACH_SECOND, id);
+  const stop = await consume(queue, (job) => jobs.push(job));
+  await expect.poll(() => Math.min(...ids.map(countOf)), PATIENT).toBeGreaterThan(1);
+  for (const id of ids) expect(await queue.unschedule(id)).toBe(true);
+  await expect.poll(() => queue.stats(), PATIENT).toMatchObject(EMPTY);
+  await stop();
+  expect([countOf('triggered'), new Set(jobs.map(({ id }) => id)).size]).toEqual([1, jobs.length]);
+  const { entries } = await client.kv.list({ prefix: `queue/${name}/` });
+  expect(entries.map((kv) => [kv.key, kv.text()])).toEqual([[`queue/${name}/depth`, '0']]);
+}
+
 /** Ends with a write, which would hang behind a gap in the session's sequence numbers. */
 async function expectUnsupported({ spec }: ClusterMember): Promise<void> {
   const client = await open(spec.endpoint);
@@ -74,6 +96,7 @@ async function expectUnsupported({ spec }: ClusterMember): Promise<void> {
   expect(adds).toMatchObject(adds.map(() => ({ reason: UNSUPPORTED })));
   const txn = client.txn().then(put('queue/refused-beside', ''), await queue.addOp('a', { group: 'acme' }));
   await expect(txn.commit()).rejects.toMatchObject(UNSUPPORTED);
+  await expect(queue.schedule('a', EACH_SECOND, 'a', { group: 'acme' })).rejects.toMatchObject(UNSUPPORTED);
   await expect(queue.process(() => undefined, { globalConcurrency: 1 })).rejects.toMatchObject(UNSUPPORTED);
   await expect.poll(async () => (await client.kv.list({ prefix: 'queue/refused' })).entries, PATIENT).toEqual([]);
   await client.kv.put('k', 'v');
@@ -103,6 +126,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       const [first, second, last] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
       const [current, old] = [await open(first.spec.endpoint), await open(first.spec.endpoint, sdk)];
       await shareBacklog(current, old, 'old');
+      await runSchedules(current, 'old-schedules');
       await expectUnsupported(first);
 
       for (const member of [first, second]) await restart(cluster, member, quorateMain);
@@ -111,10 +135,12 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
         for (const member of cluster.members) await expectUnsupported(member);
       }
       await shareBacklog(current, old, 'mixed');
+      await runSchedules(current, 'mixed-schedules');
       expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
 
       await restart(cluster, last, quorateMain);
       await shareBacklog(current, old, 'new');
+      await runSchedules(current, 'new-schedules');
       // A member of the previous release exits if the feature level is above 9.
       await restart(cluster, last, oldMain);
       expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
@@ -143,6 +169,23 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       await stop();
       expect(await current.add('a', { id: 'a', group: 'acme' })).toEqual({ id: 'a', added: true });
       expect(await current.stats()).toEqual({ ...EMPTY, ready: 1, consumers: 0 });
+    });
+
+    it('schedules continue beside an old consumer that has joined later and is the oldest', async () => {
+      const { current, old } = await queueWith('scheduled');
+      await current.schedule('plain', EACH_SECOND, 'plain');
+      await current.schedule('grouped', EACH_SECOND, 'grouped', { group: 'acme' });
+      const jobs: { readonly consumer: string; readonly job: Job<string> }[] = [];
+      const runs = (): string[] => jobs.map(({ consumer, job }) => `${consumer} ${job.value}`);
+      const stopOld = await consume(old, (job) => jobs.push({ consumer: 'old', job }));
+      await consume(current, (job) => jobs.push({ consumer: 'current', job }));
+      await expect.poll(() => jobs.length, PATIENT).toBeGreaterThan(1);
+      expect(runs().filter((run) => run.endsWith('grouped'))).toEqual([]);
+      await expect(current.schedule('new', EACH_SECOND, 'new')).rejects.toMatchObject(UNSUPPORTED);
+      expect(await current.schedule('plain', EACH_SECOND, 'plain')).toEqual({ next: expect.any(Date) });
+      await stopOld();
+      await expect.poll(runs, PATIENT).toEqual(expect.arrayContaining(['current grouped', 'current plain']));
+      expect(new Set(jobs.map(({ job }) => job.id)).size).toBe(jobs.length);
     });
 
     it('an old consumer gets no job of a queue with a limit', async () => {
