@@ -14,7 +14,7 @@ import type { Job } from './find-jobs.js';
 const RESIGNED_CHECK_MS = 1_000;
 
 /**
- * Campaigns and calls the method once per term, until `signal` aborts or the client closes. Unlike `lead` with `restart`, it never
+ * Campaigns and calls the method once per term, until `signal` aborts, the client closes, or the method rules out a retry. Unlike `lead` with `restart`, it never
  * rejects, and also campaigns again after `term.resign`.
  */
 export async function campaign(
@@ -35,6 +35,8 @@ export async function campaign(
       await sleep(Math.min(RESIGNED_CHECK_MS, progressTimeout / 2), term.stopSignal);
     }
   };
+  /** The error of the method in the latest term, unless the end of that term may have caused it. */
+  let failure: unknown;
   const serve = async (term: Term): Promise<void> => {
     try {
       if (!term.stopSignal.aborted) await job.call(term);
@@ -42,6 +44,7 @@ export async function campaign(
       if (!term.stopSignal.aborted) await idle(term);
     } catch (error) {
       if (!isAbortError(error, term.stopSignal)) {
+        if (!term.stopSignal.aborted) failure = error;
         const staysCandidate = !isOver() && !term.isStopped;
         term.recordError(error, staysCandidate);
         logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
@@ -57,6 +60,7 @@ export async function campaign(
     return serving;
   };
   while (!isOver()) {
+    failure = undefined;
     try {
       await client.election(job.name).lead(onElected, { ...job.options, signal });
     } catch (error) {
@@ -64,6 +68,8 @@ export async function campaign(
     }
     // After TERM_OVERRUN the method is still running, and must not be called a second time meanwhile.
     await serving;
-    if (!isOver()) await sleep(backoff.nextMs(), signal);
+    const ms = backoff.nextMs(failure);
+    if (ms === Infinity) return;
+    if (!isOver()) await sleep(ms, signal);
   }
 }
