@@ -3,7 +3,7 @@
  * the reserve during a NOSPACE alarm. The member that receives a write decides by its keys and operations, so clients
  * need not mark it. Only the result is logged, so these rules may change without a feature level.
  */
-import type { Command, PlainOp, ReserveUse, TxnOp } from '../../state/model/command.js';
+import type { Command, EnqueueOp, PlainOp, ReserveUse, TxnOp } from '../../state/model/command.js';
 import { opsThatNeedSpace } from '../../state/reserve.js';
 import { isFeedCursor } from './feed-cursors.js';
 
@@ -32,8 +32,13 @@ function useOf(command: TxnOp): ReserveUse | undefined {
   const isOfInstance = isInstance(first) && writes.length <= 2 && writes.every(isSmallPut);
   if (isOfInstance || writes.every((op) => isLeased(op, WORKER_KEY) || isCursor(op) || lowersDepth(op)))
     return 'records';
-  const movesJobs = writes.every((op) => op.kind === 'enqueue' && op.maxDepth === 0);
+  const movesJobs = writes.every((op) => op.kind === 'enqueue' && op.maxDepth === 0 && !isSchedule(op));
   return movesJobs || writes.some(isCursor) || endsAttempt(command) ? 'data' : undefined;
+}
+
+/** A queue's schedule is stored like a job that moves, but it is new data. */
+function isSchedule({ place }: EnqueueOp): boolean {
+  return place.startsWith('schedules/');
 }
 
 function isSmallPut(op: PlainOp): op is Extract<PlainOp, { kind: 'put' }> {

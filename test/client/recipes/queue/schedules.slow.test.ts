@@ -254,13 +254,14 @@ describe('a schedule is postponed, while the others go on,', () => {
   });
 });
 
-it('a full store postpones a schedule, and unschedule still works', async () => {
+it('a full store postpones a schedule and refuses a new one, but unschedule works', async () => {
   const { cluster, queue, consume, started, advanceTo } = await start();
   for (const id of ['a', 'b']) await queue.schedule(id, EACH_MINUTE, id);
   consume();
   await advanceTo(50);
   await cluster.advanceUntil(changeAlarm(cluster, 'ACTIVATE', 'NOSPACE'));
   await advanceTo(130);
+  await expect(queue.schedule('c', EACH_MINUTE, 'c')).rejects.toMatchObject({ code: 'NO_SPACE' });
   expect([started, await queue.unschedule('b')]).toEqual([[], true]);
   await cluster.advanceUntil(changeAlarm(cluster, 'DEACTIVATE', 'NOSPACE'));
   await cluster.advance(2_000);
