@@ -136,6 +136,8 @@ export interface Screen {
 export interface Session {
   readonly member: string;
   readonly user?: string | undefined;
+  /** An opaque ID of the current login, which is no credential. Undefined without authentication. */
+  readonly login?: string | undefined;
   readonly cluster: string;
   /** The number of objects by screen, for the navigation. */
   readonly counts: Readonly<Record<string, number>>;

@@ -78,11 +78,12 @@ const TARGET_PARAMS = [
 const NAMESPACED = ['schedules', 'services', 'partitions', 'work-sets', 'queues', 'feeds'];
 
 export const view: ConsoleApi['view'] = async (name, params, access) => {
-  const { member, cluster, user, hasLeader, readOnlyReason } = access;
+  const { member, cluster, user, login, hasLeader, readOnlyReason } = access;
   const session = (): Session => ({
     member,
     cluster,
     user,
+    login,
     hasLeader,
     readOnlyReason,
     counts: access.counts(),

@@ -1,4 +1,5 @@
 /** Gives the web console its access to the member, with the permissions of the user who sent the request. */
+import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type DelegateReply, DelegateRequest } from '@quorate/proto/quorate/internal/peer.js';
 import type { ConsoleDeps } from '../http/console/console-http.js';
@@ -87,6 +88,7 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
       cluster: sources.clusterName,
       ...stateReaders(sources, caller),
       user: node.machine.auth.isEnabled ? user : undefined,
+      login: node.machine.auth.isEnabled ? hash('sha256', `${caller} ${token}`, 'base64url') : undefined,
       isRoot: sources.diagnosis.isRoot(caller),
       readable: readableKeys(node, caller),
       hasLeader: node.leader !== 0n,

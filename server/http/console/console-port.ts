@@ -32,6 +32,8 @@ export interface ConsoleAccess {
   readonly cluster: string;
   /** Undefined while authentication is disabled. */
   readonly user: string | undefined;
+  /** An opaque ID of the login, equal on all members. It is no credential. Undefined while authentication is disabled. */
+  readonly login: string | undefined;
   /** Whether the user has the root role. Always true while authentication is disabled. */
   readonly isRoot: boolean;
   /** The key prefixes that a user without the root role may read. */
