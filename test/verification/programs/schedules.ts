@@ -1,5 +1,5 @@
 /** The schedules of a queue, their edits during a program, and the checks of the jobs that they add. */
-import type { Timing } from '../../../client/index.js';
+import type { Revision, Timing } from '../../../client/index.js';
 import { FIRST_SCHEDULED_ITEM, queueOf, WRITE } from './inputs.js';
 import { type Fault, STARTS_AT } from './plan.js';
 import { callsFor, codeOf, isDone, type ServiceRun, type World } from './world.js';
@@ -74,7 +74,7 @@ async function store(world: World, service: ServiceRun, index: number, choice: n
 }
 
 /** Checks each job that a schedule adds. The queue's keys also show the jobs that no callback has started. */
-async function watchJobs(world: World, service: ServiceRun, from: number): Promise<void> {
+async function watchJobs(world: World, service: ServiceRun, from: Revision): Promise<void> {
   const prefix = `queue/${service.name}/`;
   for await (const batch of world.operator.watch({ prefix }, { from })) {
     for (const event of batch.kind === 'events' ? batch.events : []) {

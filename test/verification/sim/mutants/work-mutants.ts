@@ -117,13 +117,13 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'queue schedule: its key is not compared',
     test: { file: SCHEDULE_RACES, title: 'adds no second job for a due time' },
     hazard: 'A late transaction of an earlier consumer adds a second job for a due time.',
-    replacements: [{ file: SCHEDULE_STATE, find: '[isUnchanged(kv), countIn', replace: '[countIn' }],
+    replacements: [{ file: SCHEDULE_STATE, find: '[isUnchanged(kv),', replace: '[...[isUnchanged(kv)].slice(1),' }],
   },
   {
     name: 'queue schedule: its jobs are not compared',
     test: { file: SCHEDULE_RACES, title: 'adds no job beside a triggered one' },
     hazard: 'A due time and `trigger` each add a job at the same time.',
-    replacements: [{ file: SCHEDULE_STATE, find: 'countIn(keys.ids).equals(jobs), ', replace: '' }],
+    replacements: [{ file: SCHEDULE_STATE, find: '.equals(jobs)', replace: '.lessThan(jobs + 2)' }],
   },
   {
     name: 'queue schedule: an unfinished job is ignored',
