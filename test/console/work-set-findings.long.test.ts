@@ -250,6 +250,17 @@ describe.runIf(requirePeer('quorate'))('items-failing', () => {
       expect(JSON.parse(await contentOf(params))).toEqual(JSON.parse(await contentOf({ ...params, search: 't' })));
   });
 
+  it('has no further gap after a relapse of an item whose runs fail after different times', async () => {
+    const { join, clock, watch } = await startSet(1);
+    let runs = 0;
+    await join('a', async () => {
+      if (runs++ % 3 === 0) await new Promise<void>((resolve) => clock.setTimer(resolve, 30_000));
+      fail();
+    });
+    await clock.advance(90_000);
+    expect(await watch(120)).toEqual(['items-failing']);
+  });
+
   it('is not reported for a value that only the newest worker accepts', async () => {
     const { join, client, kv, watch } = await startSet(0);
     for (const name of ['a', 'b', 'c']) await join(name, untilLost);

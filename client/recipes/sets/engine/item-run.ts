@@ -55,6 +55,8 @@ export class ItemRun {
   #startedAt = 0;
   /** Whether the item was failing when its latest run started. */
   #isRetry = false;
+  /** Whether the first of the current failures has ended a retry that had seemed to recover. */
+  #isRelapse = false;
   /** Identifies the value of the latest run. */
   #version: string | undefined;
   #pace = new FailurePace();
@@ -274,6 +276,7 @@ export class ItemRun {
     const { failures = 0, tried = [], longestMs = 0 } = this.failure ?? {};
     const others = tried.filter((id) => id !== lease.id && this.#host.isWorker(id as LeaseId));
     const ms = faultMsOf(durationMs, this.#isRetry, kind === 'stall' ? spec.progressTimeout : 0);
+    if (failures === 0) this.#isRelapse = this.#isRetry && durationMs < SERIES_GAP_MS;
     this.failuresHere = durationMs < SERIES_GAP_MS ? this.failuresHere + 1 : 1;
     const failure: ItemFailure = {
       kind,
@@ -282,8 +285,8 @@ export class ItemRun {
       client: shortClientName(deps.instance),
       tried: [...others, lease.id].slice(-TRIED_MAX),
       backoffMs: kind === 'invalid' ? 0 : jitteredDelayMs(failures + 1, durationMs, deps.random),
-      // The first failed run may have worked for most of its duration.
-      longestMs: failures > 1 ? Math.max(longestMs, ms) : ms,
+      // The first failed run may have worked for most of its duration, unless it was a relapse.
+      longestMs: failures > 1 || this.#isRelapse ? Math.max(longestMs, ms) : ms,
       ...(retryAfterMs !== undefined && this.#requestedWait(retryAfterMs)),
     };
     const isDue = this.#pace.isDue(failure);

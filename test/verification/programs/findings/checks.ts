@@ -44,7 +44,10 @@ export function reportedFrom({ now, plan }: World, service: ServiceRun, failure:
   }
   // A run that lasts much longer than all failed ones ends the finding, so each duration must have failed once.
   // Deaths look like a rolling deploy until a process dies that has started after the first expiry.
-  const needed = failure.afterMs.length + (failsProcess(failure) ? plan.processes + 1 : 0);
+  // A worker of a work set learns the duration of the first failed run only from a relapse, which starts a new count.
+  const relapse =
+    service.recipe === 'workSet' && failure.afterMs.length > 1 && !failsProcess(failure) ? FAILURES_MIN : 0;
+  const needed = failure.afterMs.length + relapse + (failsProcess(failure) ? plan.processes + 1 : 0);
   return failed.length >= Math.max(FAILURES_MIN, needed) ? now + noticeMs(service) + LATENCY_MS : undefined;
 }
 
