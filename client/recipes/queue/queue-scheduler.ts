@@ -44,7 +44,7 @@ export class QueueScheduler {
   constructor(worker: Worker, store: QueueStore) {
     this.#worker = worker;
     this.#store = store;
-    this.#time = new TrustedTime(worker.deps);
+    this.#time = new TrustedTime({ ...worker.deps, memberTime: worker.deps.memberWallTime });
     this.#changes = new ChangeSignal(worker.deps.clock);
   }
 
@@ -83,7 +83,8 @@ export class QueueScheduler {
   async #retryRefused(): Promise<void> {
     const ids = takeFirst(this.#refused);
     await this.#try(ids);
-    if (ids.some((id) => !this.#refused.has(id))) this.#retryAt = 0;
+    const areAllRefused = ids.every((id) => this.#refused.has(id));
+    this.#retryAt = areAllRefused ? this.#worker.deps.clock.now() + RETRY_MS : 0;
   }
 
   async #try(ids: readonly string[]): Promise<void> {
@@ -108,8 +109,8 @@ export class QueueScheduler {
     if (outcome?.kind === 'next') this.#setDueTime(id, Math.min(outcome.at, this.#dueTimes.get(id) ?? Infinity));
     else if (outcome?.kind === 'conflict') this.#markDue(id);
     else if (outcome?.kind === 'refused') {
+      if (this.#refused.size === 0) this.#retryAt = deps.clock.now() + RETRY_MS;
       this.#refused.add(id);
-      this.#retryAt = deps.clock.now() + RETRY_MS;
       const detail = `${JSON.stringify(id)}: ${outcome.reason}`;
       warnEveryMinute(deps.logger, deps.clock.now(), `${name} has postponed a schedule`, detail);
     }

@@ -10,7 +10,6 @@ import { commonSlots } from '../cron/rule-change.js';
 import type { ParseRule } from '../cron/rule-parser.js';
 import type { Slots } from '../cron/slots.js';
 import { isSameTiming, type Timing, timingIn, timingSlots } from '../cron/timing.js';
-import { TrustedTime } from '../cron/trusted-time.js';
 import { isUnchanged } from './queue-jobs.js';
 import type { QueueStore } from './queue-store.js';
 import { isAsRead, isBusy, jobOf, readSchedules, scheduleIn, scheduleRange, storeOps } from './schedule-state.js';
@@ -33,11 +32,9 @@ type Replaced = NonNullable<ReturnType<typeof scheduleIn>>;
 
 export class QueueSchedules {
   readonly #store: QueueStore;
-  readonly #time: TrustedTime;
 
   constructor(store: QueueStore) {
     this.#store = store;
-    this.#time = new TrustedTime(store.deps);
   }
 
   /** Creates or replaces a schedule, and returns its next due time. */
@@ -53,7 +50,7 @@ export class QueueSchedules {
       const schedule = { ...wanted, lastAt: old?.schedule.lastAt ?? 0 };
       if (old !== undefined && encodeSchedule(schedule).equals(old.kv.value)) return old.nextAt;
       await this.#checkQueue(kv === undefined, left());
-      const nextAt = nextAfterEdit(old, wanted.timing, parse, this.#time.now());
+      const nextAt = nextAfterEdit(old, wanted.timing, parse, this.#now());
       const keyCondition = kv === undefined ? cmp(all).count.lessThan(SCHEDULES_MAX) : isUnchanged(kv);
       // `dispatch` needs the feature level of groups, so a cluster that lacks it refuses now, and not at the due time.
       const ops = [
@@ -102,7 +99,7 @@ export class QueueSchedules {
         throw new QuorateError('KEY_NOT_FOUND', { detail: `${store.label} has no schedule ${JSON.stringify(id)}` });
       if (isBusy(state)) return undefined;
       // A dead letter can have the ID of this millisecond.
-      at = Math.max(at + 1, Math.floor(this.#time.now()));
+      at = Math.max(at + 1, Math.floor(this.#now()));
       const job = jobOf(store, state, at, 'triggered');
       const txn = store.deps
         .txn()
@@ -110,6 +107,12 @@ export class QueueSchedules {
         .then(job.op);
       if ((await txn.commit(left())).results[0]?.ok === true) return job.id;
     }
+  }
+
+  /** No consumer is ahead of the members' clock, so a schedule that is deleted and stored again repeats no due time. */
+  #now(): number {
+    const { memberWallTime, clock } = this.#store.deps;
+    return memberWallTime() ?? clock.wallTime();
   }
 
   /** Rejects if the queue has no room for a new schedule, or a consumer that would not support it. */

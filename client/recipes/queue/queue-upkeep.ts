@@ -124,7 +124,10 @@ export class QueueUpkeep {
 
   async #watchDelayed(): Promise<void> {
     const prefix = this.#store.keys.delayed;
-    for await (const batch of this.#worker.deps.watch({ prefix }, { signal: this.#worker.signal })) {
+    const watch = this.#worker.deps.watch({ prefix }, { signal: this.#worker.signal });
+    // A rollback of the members' disks can restore a job without an event.
+    watch.onResumed(() => this.#foundDelayed(prefix));
+    for await (const batch of watch) {
       if (batch.kind !== 'events') this.#foundDelayed(prefix);
       else for (const event of batch.events) if (event.kind === 'put') this.#foundDelayed(event.kv.key);
     }

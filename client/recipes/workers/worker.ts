@@ -41,6 +41,8 @@ export interface WorkDeps extends RecipeDeps {
   readonly tasks: RunningTasks;
   readonly endLoop: EndLoop;
   readonly state: () => ClientState;
+  /** The members' clock for schedules. Unlike `memberTime`, it follows their wall clocks at once when they are set back. */
+  readonly memberWallTime: () => number | undefined;
   /** @internal */
   readonly reports?: WorkReports;
   /** Names this process to operators. */

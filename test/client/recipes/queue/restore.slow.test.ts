@@ -117,3 +117,24 @@ it.each<[string, (client: Client) => Promise<unknown>]>([
     expect(started).toEqual([10_000, 20_000]);
   },
 );
+
+it('a delayed job runs after a rollback of the disks has undone its deletion, although the revision has caught up', async () => {
+  const { cluster, advanceTo } = await start();
+  const consumer = await cluster.connect();
+  const other = await cluster.connect({ transport: cluster.quiet, random: seededRandom(9) });
+  const started: string[] = [];
+  await cluster.run(queueOf(other).add('late', { id: 'late', delay: 3_000 }));
+  void queueOf(consumer).process(({ id }) => started.push(id));
+  await advanceTo(2_000);
+  const rollBack = cluster.nodes.copyDisk(1n);
+  await cluster.run(queueOf(other).cancel('late'));
+  await advanceTo(6_000);
+  cluster.crash(1n);
+  rollBack();
+  cluster.network.fault = () => 'cutBefore';
+  await cluster.startAll();
+  for (const value of 'abc') await cluster.run(other.kv.put('busy', value));
+  cluster.network.fault = () => 'none';
+  await advanceTo(21_000);
+  expect(started).toEqual(['late']);
+});

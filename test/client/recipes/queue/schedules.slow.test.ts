@@ -106,16 +106,20 @@ describe('schedule', () => {
     expect(started).toEqual(expected);
   });
 
-  it('repeats no due time after an edit by a client whose clock is behind', async () => {
-    const { cluster, queue, consume, started, advanceTo } = await start();
-    const behind = await connectCustom(cluster, 'behind', { namespace: 'app/', aheadMs: () => -20_000 });
-    await queue.schedule('acme', EACH_MINUTE, 'a');
-    consume();
-    await advanceTo(65);
-    await cluster.advanceUntil(queueOf(behind).schedule('acme', { every: 30_000 }, 'b'));
-    await advanceTo(95);
-    expect(started).toEqual(['a@60', 'b@90']);
-  });
+  it.each(['replaced', 'deleted and stored'])(
+    'repeats no due time if a client whose clock is behind has %s it',
+    async (how) => {
+      const { cluster, queue, consume, started, advanceTo } = await start();
+      const behind = await connectCustom(cluster, 'behind', { namespace: 'app/', aheadMs: () => -20_000 });
+      await queue.schedule('acme', EACH_MINUTE, 'a');
+      consume();
+      await advanceTo(65);
+      if (how !== 'replaced') await cluster.advanceUntil(queue.unschedule('acme'));
+      await cluster.advanceUntil(queueOf(behind).schedule('acme', { every: 30_000 }, 'b'));
+      await advanceTo(95);
+      expect(started).toEqual(['a@60', 'b@90']);
+    },
+  );
 
   it('rejects while the queue has a consumer of 0.10.0', async () => {
     const { other, queue } = await start();
