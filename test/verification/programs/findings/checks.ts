@@ -34,7 +34,7 @@ export function checkMember(world: World, member: CheckedMember, findings: reado
 
 /** Returns the time from which the finding must have no gap, if the runs so far determine one. */
 export function reportedFrom({ now, plan }: World, service: ServiceRun, failure: Failure): number | undefined {
-  const runs = runsOf(service);
+  const runs = runsOf(service).filter(({ startedAt }) => startedAt >= countedFrom(plan, service));
   if (isStall(failure) && now >= orphanedAt(service, runs.at(-1)?.failedAt ?? Infinity)) return now + LATENCY_MS;
   let failed: readonly Run[] = [];
   for (const run of runs) {
@@ -49,6 +49,14 @@ export function reportedFrom({ now, plan }: World, service: ServiceRun, failure:
     service.recipe === 'workSet' && failure.afterMs.length > 1 && !failsProcess(failure) ? FAILURES_MIN : 0;
   const needed = failure.afterMs.length + relapse + (failsProcess(failure) ? plan.processes + 1 : 0);
   return failed.length >= Math.max(FAILURES_MIN, needed) ? now + noticeMs(service) + LATENCY_MS : undefined;
+}
+
+/** Only its workers count the failures of a work set, so the replacement of the only worker starts a new count. */
+export function countedFrom(plan: World['plan'], service: ServiceRun): number {
+  const { recipe, failure } = service;
+  if (recipe !== 'workSet' || plan.processes > 1 || failure === undefined || failsProcess(failure)) return -Infinity;
+  const runs = runsOf(service);
+  return runs.find(({ app }) => app === runs.at(-1)?.app)?.startedAt ?? -Infinity;
 }
 
 /** Whether the repaired work has run for long enough that all its findings must have ended. */
@@ -79,9 +87,9 @@ function mayReport(world: World, service: ServiceRun, code: string): boolean {
   return code === failing?.code && (failedAts.length >= FAILURES_MIN || mayBeOrphaned);
 }
 
-function dueCodes({ now }: World, service: ServiceRun): readonly string[] {
+function dueCodes({ now, plan }: World, service: ServiceRun): readonly string[] {
   const { reportedFrom: from = Infinity, repairedAt } = service;
-  const isFailing = now >= from && repairedAt === undefined;
+  const isFailing = now >= from && from > countedFrom(plan, service) && repairedAt === undefined;
   const hasStalled = stallsOf(service).some((at) => now >= at + LATENCY_MS && now < at + STALLED_MS);
   return [...(isFailing ? [recipeOf(service).failing?.code ?? ''] : []), ...(hasStalled ? ['work-stalled'] : [])];
 }

@@ -4,7 +4,7 @@ import { STARTS_AT } from '../plan.js';
 import type { Result } from '../run.js';
 import { Alerts, pendingMsOf } from './alerts.js';
 import { startApp } from './app.js';
-import { checkMember, hasRecovered, reportedFrom } from './checks.js';
+import { checkMember, countedFrom, hasRecovered, reportedFrom } from './checks.js';
 import { addWorkChecks, type CheckedMember, type CheckedProduct } from './cluster.js';
 import { scheduleFault } from './faults.js';
 import { type Failure, hasKillingDeploy, type Plan } from './plan.js';
@@ -86,6 +86,7 @@ function produce({ services, operator }: World, id: string): void {
 /** Repairs the work after its finding has been due for longer than the `for` of its alert. */
 function repairWhenDue(world: World, service: ServiceRun, failure: Failure): void {
   if (service.repairedAt !== undefined) return;
+  if ((service.reportedFrom ?? Infinity) <= countedFrom(world.plan, service)) delete service.reportedFrom;
   const from = service.reportedFrom ?? reportedFrom(world, service, failure);
   if (from === undefined) return;
   service.reportedFrom = from;
