@@ -210,7 +210,7 @@ describe('a command that needs a newer cluster version (feature level)', () => {
     levels.answer = 'reached';
     router.placeWaiting(0);
     expect(raft.log).toEqual(['new']);
-    levels.answer = { refusal: 'a member is old' };
+    levels.answer = { refusal: { code: 'UNIMPLEMENTED', detail: 'a member is old' } };
     add('newer', false, 1);
     router.placeWaiting(0);
     expect(outcomes).toEqual(['newer: UNIMPLEMENTED']);
@@ -236,9 +236,9 @@ describe('a command that needs a newer cluster version (feature level)', () => {
   it('is rejected after forwarding if a member runs an older release', () => {
     const { router, raft, levels, lastResult } = build();
     raft.lead(5);
-    levels.answer = { refusal: 'a member is old' };
+    const refusal = { code: 'UNIMPLEMENTED', detail: 'a member is old' } as const;
+    levels.answer = { refusal };
     router.take(9n, forwarded([1], { level: 1 }));
-    const refusal = { code: 'UNIMPLEMENTED', detail: 'every member must support this request, but a member is old' };
     expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'refused', refusal }]);
     levels.answer = 'later';
     router.take(9n, forwarded([2], { level: 1 }));
