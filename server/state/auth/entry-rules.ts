@@ -3,6 +3,7 @@
  * stored logs were applied without them, and must replay identically (adr/0020).
  */
 import type { TxnOp } from '../model/command.js';
+import type { GrantTable } from '../grant/grant-table.js';
 import type { LeaseView } from '../lease/lease-table.js';
 import { type KeyRange, singleKeyRange, lockKeysOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
@@ -15,6 +16,7 @@ import type { KeyRights } from './key-rights.js';
 interface EntryState {
   readonly auth: AuthView;
   readonly leases: LeaseView;
+  readonly grants: Pick<GrantTable, 'namesOnLease'>;
 }
 
 /**
@@ -75,7 +77,11 @@ function leaseUseOf(op: Action | TxnOp): LeaseUse | undefined {
   return op.kind === 'leaseRevoke' ? { kind: op.kind, id: op.id, attached: [] } : undefined;
 }
 
-function mayUseLease({ auth, leases }: EntryState, rights: KeyRights, { kind, id, attached }: LeaseUse): boolean {
+function mayUseLease(
+  { auth, leases, grants }: EntryState,
+  rights: KeyRights,
+  { kind, id, attached }: LeaseUse,
+): boolean {
   const owner = auth.userWithId(leases.get(id)?.owner ?? 0);
   if (owner === undefined) return true;
   const ownerRights = auth.rightsOf(owner);
@@ -84,6 +90,9 @@ function mayUseLease({ auth, leases }: EntryState, rights: KeyRights, { kind, id
   // Allow a user who may write everything that the lease's owner may write: such a user can already release each of the
   // owner's locks, so using the lease gives no new power.
   if (rights.includesWritesOf(ownerRights)) return true;
+  // No permission on a key or lock protects an empty lease.
+  const isEmpty = leases.keyCount(id) === 0 && grants.namesOnLease(id).length === 0;
+  if (kind === 'leaseRevoke' && isEmpty) return false;
   // Two more cases rely on authorize.ts, which requires write permission for every key and lock on the lease:
   // - The lease's owner has the root role.
   // - The lease has keys, and the request does not acquire a lock.

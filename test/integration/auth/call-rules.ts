@@ -135,6 +135,13 @@ const mayMoveAttempt = (
 const mayEndOrRenew = ({ rights }: Caller, { ID }: { readonly ID: bigint }, leaseState: LeaseState): boolean =>
   rights.writesAttached(attachedTo(leaseState, ID));
 
+/** Root has granted the leases of the lease state, so no other user may revoke an empty one. */
+function mayRevoke(caller: Caller, request: { readonly ID: bigint }, leaseState: LeaseState): boolean {
+  const attached = leaseState.leases.get(request.ID);
+  const isEmpty = attached?.keys.length === 0 && attached.names.length === 0;
+  return isEmpty ? caller.rights.isRoot : mayEndOrRenew(caller, request, leaseState);
+}
+
 function maySeeLease(
   { rights }: Caller,
   { ID, keys }: { readonly ID: bigint; readonly keys: boolean },
@@ -216,7 +223,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
     return rights.readsSpan({ key: key === '' ? '\0' : key, rangeEnd });
   }),
   rule(LeaseDefinition, LEASE.leaseGrant, anyUser),
-  rule(LeaseDefinition, LEASE.leaseRevoke, mayEndOrRenew),
+  rule(LeaseDefinition, LEASE.leaseRevoke, mayRevoke),
   rule(LeaseDefinition, LEASE.leaseKeepAlive, mayEndOrRenew),
   rule(LeaseDefinition, LEASE.leaseTimeToLive, maySeeLease),
   rule(LeaseDefinition, LEASE.leaseLeases, anyUser),
@@ -315,6 +322,7 @@ export function maySend(caller: Caller, request: SessionRequest, leaseState: Lea
     case 'compact':
       return rights.isRoot;
     case 'leaseRevoke':
+      return mayRevoke(caller, request.value, leaseState);
     case 'leaseKeepAlive':
       return mayEndOrRenew(caller, request.value, leaseState);
     case 'leaseTimeToLive':

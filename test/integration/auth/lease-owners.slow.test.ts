@@ -53,6 +53,7 @@ async function started() {
     return {
       grant: () => run(leases.grant({ id: LEASE, ttl: 600n }, options)),
       revoke: () => run(leases.revoke(LEASE, options)),
+      renew: () => run(leases.keepAlive(LEASE, options)),
       put: (key: string) => run(kv.put(putCommand(key, '', LEASE), options)),
       startTxn: (key: string) =>
         codeOf(kv.txn({ kind: 'txn', compares: [], success: [putCommand(key, '', LEASE)], failure: [] }, options)),
@@ -82,6 +83,14 @@ it("a user can attach a key to another user's lease if the lease owner may also 
   expect([await bob.put('s2'), await bob.revoke()]).toEqual(['OK', 'OK']);
   await as('root').grant();
   expect([await bob.put('b'), await bob.revoke()]).toEqual(['OK', 'OK']);
+});
+
+it("a user can renew root's empty lease and attach a lock to it, but can revoke it only with that lock", async () => {
+  const { as } = await started();
+  const bob = as('bob');
+  await as('root').grant();
+  expect([await bob.revoke(), await bob.renew()]).toEqual([DENIED, 'OK']);
+  expect([await bob.acquire('b'), await bob.revoke()]).toEqual(['OK', 'OK']);
 });
 
 it('lease ownership is checked in the failure branch of a Txn and in nested transactions', async () => {

@@ -77,6 +77,17 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: "root's empty lease revoked by any user",
+    hazard: 'A user without any permission can end the lease of an application that runs as root.',
+    replacements: [
+      {
+        file: 'state/auth/entry-rules.ts',
+        find: "kind === 'leaseRevoke' && isEmpty",
+        replace: "kind === 'leaseRevoke' && isEmpty && id === 0n",
+      },
+    ],
+  },
+  {
     name: 'addition without read permission',
     hazard: 'A write-only user can read an integer by adding 0 to it.',
     replacements: [{ file: 'state/txn/add.ts', find: "rights: () => 'readWrite'", replace: "rights: () => 'write'" }],
