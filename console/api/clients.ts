@@ -1,23 +1,20 @@
 /** The screens of clients: their sessions and watches, and what one client holds and awaits. */
 import { formatSize, lockKinds, shortClientName, splitFullName } from '../../ctl/inspect/index.js';
-import type { ClientLock, MemberWatches, SessionFacts } from '../../server/http/console/console-port.js';
-import type { Block, Table } from '../protocol.js';
+import type { ClientLock, Connection, MemberWatches, SessionFacts } from '../../server/http/console/console-port.js';
+import type { Block, Table, Tone } from '../protocol.js';
 import { clientLink, code, duration, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
 import { leaseTable } from './leases.js';
 import { encodeName, type Request, type View } from './request.js';
 
 /** The most locks, leases and sessions that the screen of one client reads. */
 const OWNED_MAX = 1_000;
+const TONES: Readonly<Record<Connection, Tone>> = { connected: 'good', disconnected: 'warning', unknown: 'neutral' };
 
 export const clients: View = async (request) => {
   const sessions = request.access.sessions(request.number('from', 0), PAGE_ROWS + 1);
-  return {
-    title: 'Clients',
-    blocks: [
-      sessionTable({ rows: sessions.slice(0, PAGE_ROWS), pages: pageLinks(request, sessions[PAGE_ROWS]?.id) }),
-      ...watchBlocks(request, await request.access.watches()),
-    ],
-  };
+  const page = { rows: sessions.slice(0, PAGE_ROWS), pages: pageLinks(request, sessions[PAGE_ROWS]?.id) };
+  const [list, watches] = await Promise.all([sessionTable(request, page), request.access.watches()]);
+  return { title: 'Clients', blocks: [list, ...watchBlocks(request, watches)] };
 };
 
 export const client: View = async (request) => {
@@ -74,20 +71,27 @@ async function connectionBlocks(
   const own = watches.map((one) => ({ ...one, streams: one.streams.filter((stream) => stream.client === name) }));
   return [
     await leaseTable(request, rows, { title: 'Leases, with its jobs, partitions and registrations', pages, empty }),
-    sessionTable(paged(request, access.sessions(0, OWNED_MAX, name), 'sessions')),
+    await sessionTable(request, paged(request, access.sessions(0, OWNED_MAX, name), 'sessions')),
     ...watchBlocks(request, own),
   ];
 }
 
-function sessionTable(page: { readonly rows: readonly SessionFacts[]; readonly pages: Table['pages'] }): Table {
+/** A session outlives a killed client by minutes, so that a client can resume it. Only its connection shows the difference. */
+async function sessionTable(
+  { access }: Request,
+  page: { readonly rows: readonly SessionFacts[]; readonly pages: Table['pages'] },
+): Promise<Table> {
+  const connections = await access.connections(page.rows.map(({ id }) => id));
   return table({
     title: 'Sessions',
-    ...page,
+    rows: page.rows.map((session, place) => ({ ...session, connection: connections[place] ?? 'unknown' })),
+    pages: page.pages,
     id: ({ id }) => id,
     empty: "No session is open. Each client of Quorate's SDK has one; etcd clients have none.",
     example: "const client = await connect('127.0.0.1:2379', { name: 'billing' })",
     columns: {
       Client: ({ clientName }) => clientLink(clientName),
+      State: ({ connection }) => state(TONES[connection], connection),
       Session: ({ id }) => String(id),
       User: ({ user }) => (user === '' ? undefined : code(user)),
       'Last write': ({ idleMs }) => `${coarseDuration(idleMs)} ago`,

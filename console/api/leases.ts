@@ -10,6 +10,7 @@ import {
   duration,
   facts,
   LIST_REFRESH_MS,
+  notice,
   PAGE_ROWS,
   paged,
   pageLinks,
@@ -70,7 +71,7 @@ export async function leaseTable(
       'Time left': ({ left }) => left,
       TTL: ({ ttlMs }) => duration(ttlMs),
       Keys: ({ keyCount }) => keyCount,
-      Locks: ({ locks }) => locks.length,
+      Locks: ({ locks, hasHiddenLocks }) => (hasHiddenLocks ? `${locks.length} shown, others hidden` : locks.length),
       Renewed: ({ renewed }) => renewed,
       'Renewed by': ({ renewedBy }) => renewedBy,
       Actions: (one) => buttons(revokeAction(one)),
@@ -88,9 +89,11 @@ export const leases: View = async (request) => {
   });
   const next = ids[PAGE_ROWS];
   const list = await leaseTable(request, ids.slice(0, PAGE_ROWS), {
-    title: 'Leases by ID',
+    title: request.access.isRoot ? 'Leases by ID' : 'Your leases by ID',
     pages: pageLinks(request, next === undefined ? undefined : formatId(next)),
-    empty: 'No lease matches. Locks, registrations and keys with a TTL all use leases.',
+    empty: request.access.isRoot
+      ? 'No lease matches. Locks, registrations and keys with a TTL all use leases.'
+      : "None of your leases matches. Listing other users' leases needs the root role.",
     example: 'quoratectl leases grant 60',
   });
   return {
@@ -110,7 +113,8 @@ export const lease: View = async (request) => {
       title,
       ...paged(request, all, `${screen}s`),
       id: String,
-      empty: `The lease has no ${screen}s.`,
+      empty:
+        screen === 'lock' && found.hasHiddenLocks ? 'You may read none of its locks.' : `The lease has no ${screen}s.`,
       columns: {
         Name: (name) => {
           const bytes = Buffer.from(name, 'latin1');
@@ -132,17 +136,21 @@ export const lease: View = async (request) => {
       }),
       names('Keys', found.keys(), 'key'),
       names('Locks that it holds or awaits', found.locks, 'lock'),
+      ...(found.hasHiddenLocks ? [notice('neutral', 'The lease has locks that you have no permission to read.')] : []),
     ],
   };
 };
 
-function revokeAction({ id, keyCount, locks }: Lease): Action {
+function revokeAction({ id, keyCount, locks, hasHiddenLocks }: Lease): Action {
+  const released = hasHiddenLocks
+    ? 'all its locks, including those that you may not read'
+    : pluralize(locks.length, 'lock');
   return {
     name: 'revoke-lease',
     label: 'Revoke',
     args: { lease: id },
     question: `Revoke the lease ${id}?`,
-    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${pluralize(locks.length, 'lock')}. The client that owns the lease may keep running until it is notified.`,
+    consequence: `This deletes ${pluralize(keyCount, 'key')} and releases ${released}. The client that owns the lease may keep running until it is notified.`,
   };
 }
 

@@ -135,7 +135,7 @@ export async function buildServices(
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
   const promotions = new LearnerPromotion(node, member.admin, clock);
   const tasks = [stats.loopDelays, firstElection, promotions, ...maintenance.tasks, diagnosis, outcomes, workSets];
-  if (tokenSharing !== undefined) tasks.push(tokenSharing);
+  tasks.push(tokenSharing);
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
   const clientUrls = clients.addresses.map(({ url }) => url);
   const peerUrls = transport.listening.map(({ url }) => url);

@@ -114,7 +114,7 @@ async function createContext(
   const { logger = silentLogger, clock = systemClock, signal } = dependencies;
   const { name, dataDir } = config;
   checkEtcdData(config, logger);
-  const tokens = await loadTokenScheme(config);
+  const tokens = await loadTokenScheme(config, clock);
   logger.info('starting', { version: ownVersion(), name, dataDir });
   const stats = new Stats(systemClock);
   const diskCalls = new DiskCalls(systemClock, (ms, isSynced) => stats.wrote(ms, isSynced));

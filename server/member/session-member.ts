@@ -76,6 +76,8 @@ export type SessionMember = Pick<NodeSessionMember, keyof NodeSessionMember>;
 export class NodeSessionMember {
   readonly #deps: SessionMemberDeps;
   readonly #requests: Requests;
+  /** The number of open streams by session. A client that reconnects can briefly have two. */
+  readonly #streams = new Map<number, number>();
   /** Limits on the stored replies that a session's client has not yet acknowledged. */
   readonly window = { replies: WINDOW_REPLIES, bytes: WINDOW_BYTES };
 
@@ -111,6 +113,21 @@ export class NodeSessionMember {
       const session = machine.ownsSession(options?.caller ?? NOBODY, id) ? machine.sessions.get(id) : undefined;
       return session?.settled === SETTLED_WHEN_CLOSED ? undefined : session;
     });
+  }
+
+  /** Records that the client of a session is connected to this member. Call the result once when its stream ends. */
+  connect(id: number): () => void {
+    const count = (change: number): void => {
+      const streams = (this.#streams.get(id) ?? 0) + change;
+      if (streams === 0) this.#streams.delete(id);
+      else this.#streams.set(id, streams);
+    };
+    count(1);
+    return () => count(-1);
+  }
+
+  isConnected(id: number): boolean {
+    return this.#streams.has(id);
   }
 
   /** Proposes a session write. `options.signal` is ignored; cancel with `abandon` on the result. */

@@ -24,11 +24,20 @@ export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: Jwt
             throw new Error(`does not match the public key in ${verifyKeyFile}`);
           return signed;
         });
+  const tokenWith = (claims: Claims): string => {
+    if (sign === undefined) throw new QuorateError('INVALID_AUTH_MANAGEMENT', 'this member has no JWT signing key');
+    return sign(claims);
+  };
   return {
-    issue({ name }, auth) {
-      if (sign === undefined) throw new QuorateError('INVALID_AUTH_MANAGEMENT', 'this member has no JWT signing key');
-      return sign({ username: name, revision: auth.settings.revision });
+    // Without the claim `username`, an envelope is no credential for a verifier that knows nothing of logouts.
+    envelope: {
+      seal: (text) => tokenWith({ sealed: text }),
+      open(token) {
+        const { sealed } = claimsOf(verify, token);
+        return typeof sealed === 'string' ? sealed : undefined;
+      },
     },
+    issue: ({ name }, auth) => tokenWith({ username: name, revision: auth.settings.revision }),
     loginOf(token, auth) {
       const { username, revision } = claimsOf(verify, token);
       const user = typeof username === 'string' ? auth.user(username) : undefined;
@@ -57,6 +66,7 @@ async function loadKey<T>(file: string, make: (key: Buffer) => T): Promise<T> {
 interface Claims {
   readonly username?: unknown;
   readonly revision?: unknown;
+  readonly sealed?: unknown;
 }
 
 function claimsOf(verify: (token: string) => unknown, token: string): Claims {

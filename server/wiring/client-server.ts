@@ -13,6 +13,7 @@ import type { ReportedWork } from '../member/work/reported-work.js';
 import type { WorkMonitor } from '../member/work/work-monitor.js';
 import { createMemberServices } from '../member/member-services.js';
 import { consoleOpener, type ConsoleSources, performTask } from './console-access.js';
+import { consoleLogin } from './console-login.js';
 import type { NodeParts, ProcessParts } from './parts.js';
 import { outcomesFromWire } from '../rpc/admin/work-outcomes.js';
 import type { StartGate } from '../rpc/call/start-gate.js';
@@ -25,7 +26,7 @@ interface ClientPortParts {
   readonly work: WorkMonitor;
   readonly outcomes: ReportedWork;
   readonly gate: StartGate | undefined;
-  readonly tokenSharing: TokenSharing | undefined;
+  readonly tokenSharing: TokenSharing;
 }
 
 export function openClientPort(
@@ -54,6 +55,7 @@ export function openClientPort(
     node,
     member,
     auth,
+    sessions,
     diagnosis,
     grantStats: page.grants,
     watchCalls,
@@ -65,8 +67,9 @@ export function openClientPort(
   // The consoles of other members need this even if this member serves none.
   transport.reports.acceptTasks(async (task) => {
     outcomes.fromPeer(outcomesFromWire(task.outcomes));
-    return { ...(await performTask(sources, task)), ...tokenSharing?.receive(task) };
+    return { ...(await performTask(sources, task)), ...tokenSharing.receive(task) };
   });
+  const login = consoleLogin(sources, tokens, tokenSharing);
   return startClientServer({
     member,
     watches: member,
@@ -92,7 +95,7 @@ export function openClientPort(
         routes: probes.routes,
         originCheck: originCheckOf(config),
         messageBytesMax: config.maxRequestBytes + receiveOverheadBytes,
-        webConsole: mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, internal) },
+        webConsole: mode === 'off' ? undefined : { mode, clusterId, ...login, open: consoleOpener(sources, internal) },
         ...services,
         heap,
         clock,

@@ -3,7 +3,13 @@ import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { type DelegateReply, DelegateRequest } from '@quorate/proto/quorate/internal/peer.js';
 import type { ConsoleDeps } from '../http/console/console-http.js';
-import type { ConsoleAccess, LeaseFacts, MemberWatches, SessionFacts } from '../http/console/console-port.js';
+import type {
+  Connection,
+  ConsoleAccess,
+  LeaseFacts,
+  MemberWatches,
+  SessionFacts,
+} from '../http/console/console-port.js';
 import { byteStringFrom } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -12,6 +18,7 @@ import type { AuthMember } from '../member/auth/auth-member.js';
 import { type Diagnosis, RENEWALS_MAX } from '../member/diagnosis/diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
 import { outcomeToError } from '../member/requests.js';
+import type { SessionMember } from '../member/session-member.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
 import { withoutAliases } from '../member/diagnosis/lock-aliases.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -36,6 +43,7 @@ export interface ConsoleSources {
   readonly node: RaftNode;
   readonly member: KvMember;
   readonly auth: AuthMember;
+  readonly sessions: Pick<SessionMember, 'isConnected'>;
   readonly diagnosis: Diagnosis;
   readonly grantStats: GrantStats;
   readonly watchCalls: WatchCalls;
@@ -53,25 +61,26 @@ const READABLE_MAX = 20;
 
 /** Does the part of a console's request that only this member can do. The member that serves the console has authorized it. */
 export async function performTask(sources: ConsoleSources, task: DelegatedTask): Promise<DelegateReply> {
-  const { member, diagnosis, watchCalls } = sources;
+  const { member, sessions, diagnosis, watchCalls } = sources;
   if (task.transferTo !== 0n) await member.admin.moveLeader(task.transferTo);
   const leases = task.client === '' ? task.leases : await leasesRenewedBy(sources, task.client, RENEWALS_MAX);
   return {
     renewals: diagnosis.renewals(leases).renewals.map((one) => ({ ...one, ageMs: BigInt(Math.floor(one.ageMs)) })),
     watches: task.watches ? watchCalls.slowest(WATCH_STREAMS_MAX) : [],
     load: task.load ? [...diagnosis.loadHistory()] : [],
+    connected: task.sessions.map((id) => sessions.isConnected(id)),
     tokenExtensions: [],
+    consoleLogins: [],
   };
 }
 
 export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTransport): ConsoleDeps['open'] {
-  const { node, auth, gate, grantStats, clock, logger } = sources;
+  const { node, auth, grantStats, clock, logger } = sources;
   const delegate = (id: bigint, task: Partial<DelegatedTask>): Promise<DelegateReply> => {
     if (id === 0n) throw new QuorateError('NO_LEADER');
     return id === node.id ? performTask(sources, DelegateRequest.create(task)) : sources.peerReports.delegate(id, task);
   };
   return (token, socket) => {
-    if (gate?.isOpen === false) throw new QuorateError('NO_LEADER', gate.reason);
     const metadata = token === undefined ? {} : { token };
     const credentials = credentialsIn(metadata, socket, addressOn(socket));
     const caller = auth.callerOf(credentials);
@@ -113,6 +122,11 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
         const { renewals } = await delegate(node.leader, { leases: [...leases] });
         return renewals.map((renewal) => ({ ...renewal, ageMs: Number(renewal.ageMs) }));
       },
+      async connections(sessions) {
+        await needRoot();
+        const replies = node.machine.members().map(({ id }) => delegate(id, { sessions: [...sessions] }));
+        return connectionsIn(await Promise.allSettled(replies), sessions.length);
+      },
       async watches() {
         await needRoot();
         const ofMember = ({ id, name: member }: { id: bigint; name: string }): Promise<MemberWatches> =>
@@ -128,6 +142,15 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
       },
     } satisfies Omit<ConsoleAccess, 'readOnlyReason'>;
   };
+}
+
+/** Combines the replies of all members about the same `count` sessions. */
+function connectionsIn(replies: readonly PromiseSettledResult<DelegateReply>[], count: number): readonly Connection[] {
+  return Array.from({ length: count }, (_, place) => {
+    const known = replies.map((reply) => (reply.status === 'fulfilled' ? reply.value.connected[place] : undefined));
+    if (known.includes(true)) return 'connected';
+    return known.includes(undefined) ? 'unknown' : 'disconnected';
+  });
 }
 
 type StateReaders = Pick<
@@ -208,11 +231,13 @@ function leaseFacts(node: RaftNode, caller: Caller, id: bigint): LeaseFacts | un
   assertAllowed(node, caller, { kind: 'readLease', id });
   const lease = machine.leases.get(id);
   if (lease === undefined) return undefined;
-  const readable = machine.grants.namesOnLease(id).filter((name) => mayReadLock(machine, caller, name));
+  const names = machine.grants.namesOnLease(id);
+  const readable = names.filter((name) => mayReadLock(machine, caller, name));
   return {
     ttlMs: lease.ttlMs,
     keyCount: machine.leases.keyCount(id),
     locks: withoutAliases(machine, id, readable),
+    hasHiddenLocks: readable.length < names.length,
     keys: () => {
       assertAllowed(node, caller, { kind: 'readLease', id });
       return node.machine.leases.keysOf(id);

@@ -72,11 +72,16 @@ export async function searchLeases(
   { from, matches, limit }: LeaseSearch,
 ): Promise<readonly bigint[]> {
   const found: bigint[] = [];
-  const mayRead = (id: bigint): boolean => node.machine.authorize(caller, { kind: 'readLease', id }) === undefined;
+  const isListed = (id: bigint): boolean => {
+    const { machine } = node;
+    if (machine.authorize(caller, { kind: 'administer' }) === undefined) return true;
+    const isOwn = machine.auth.userWithId(machine.leases.get(id)?.owner ?? 0)?.login === caller;
+    return isOwn && machine.authorize(caller, { kind: 'readLease', id }) === undefined;
+  };
   let highest: bigint | undefined;
   await visitInSlices(clock, node.machine.leases.all(), ({ id }) => {
     if ((highest !== undefined && id >= highest) || (from !== undefined && id < from)) return true;
-    if (!matches(id) || !mayRead(id)) return true;
+    if (!matches(id) || !isListed(id)) return true;
     const place = countLeading(found.length, (at) => (found[at] ?? id) < id);
     // A lease that is revoked and granted again between two slices is visited twice.
     if (found[place] !== id) found.splice(place, 0, id);
@@ -84,7 +89,7 @@ export async function searchLeases(
     highest = found[limit - 1];
     return true;
   });
-  return found.filter(mayRead);
+  return found.filter(isListed);
 }
 
 /** Only the leader knows which client has renewed a lease. The caller must have the root role. */

@@ -5,7 +5,7 @@ import type { Clock } from '../lib/clock.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
-import type { TokenScheme } from '../member/auth/tokens.js';
+import type { ConsoleTokens } from '../member/auth/console-tokens.js';
 import type { TransportTap } from '../member/diagnosis/transport-tap.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { MetricsPage } from '../metrics/metrics-page.js';
@@ -25,7 +25,7 @@ export interface ProcessParts {
   readonly heap: HeapAccount;
   readonly stats: Stats;
   readonly page: MetricsPage;
-  readonly tokens: TokenScheme;
+  readonly tokens: ConsoleTokens;
   readonly diskCalls: DiskCalls;
 }
 

@@ -400,13 +400,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       expect(await offered('root')).toEqual(
         expect.arrayContaining(['edit-key', 'force-release', 'retry-dead-letter', 'revoke-lease', 'run-schedule']),
       );
-      // Every user may revoke an empty lease that has no owner, and the list of leases has such a lease.
-      expect(
-        await offered(
-          'reader',
-          allScreens(demo).filter(([screen]) => screen !== 'leases'),
-        ),
-      ).toEqual([]);
+      expect(await offered('reader')).toEqual([]);
       const own = await connect(member.server, { auth: { user: 'outsider', password: 'secret' }, namespace: 'own/' });
       await own.kv.put('mine', '');
       await own.mutex('m').acquire();

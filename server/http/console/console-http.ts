@@ -1,6 +1,6 @@
 /**
  * Serves the web console under `/console/`: its static files, the login, and the API that its page calls. The login
- * cookie holds an ordinary auth token, so every member accepts it, also without a leader.
+ * cookie holds an auth token of its own, which every member accepts until the logout, also without a leader.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -11,7 +11,6 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { CONSOLE_CODE_BYTES } from '../../lib/memory-budget.js';
 import { RequestMemory } from '../../lib/request-memory.js';
-import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.js';
 import { BadBody, readBody } from '../body.js';
 import type { ApiDeps } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
@@ -20,13 +19,20 @@ import { JSON_TYPE, text } from '../routes.js';
 import { type ConsoleFiles, loadConsole } from './console-files.js';
 import type { ConsoleAccess, ConsoleReply } from './console-port.js';
 import { assertRoomToParse } from '../json-room.js';
+import { isLocal } from './local-request.js';
 import { meteredTransport } from './metered-transport.js';
 
 export interface ConsoleDeps {
   /** The value of `--console`. */
   readonly mode: 'auto' | 'read-only' | 'on';
   readonly clusterId: bigint;
-  /** Identifies the user. Throws USER_EMPTY or INVALID_AUTH_TOKEN if a login is needed, and NO_LEADER during startup. */
+  /** Resolves once the member knows the logins and logouts of its peers. Rejects with NO_LEADER during startup. */
+  readonly ready: () => Promise<void>;
+  /** Returns the token of a new login for the user of an ordinary auth token. Throws TOO_MANY_REQUESTS. */
+  readonly logIn: (authToken: string) => string;
+  /** Revokes the token of a login. Resolves once the reachable members refuse it. */
+  readonly logOut: (token: string) => Promise<void>;
+  /** Identifies the user. Throws USER_EMPTY or INVALID_AUTH_TOKEN if a login is needed. */
   readonly open: (token: string | undefined, socket: Socket) => Omit<ConsoleAccess, 'readOnlyReason'>;
 }
 
@@ -99,8 +105,12 @@ export class ConsoleHttp {
       return failure(403, `only the console's own page may call its API, with the header ${CSRF_HEADER}`);
     // The body is read first, so that slow senders cannot use up REQUESTS_MAX.
     const params = parsed(await readBody(request, BODY_BYTES_MAX, this.#deps), this.#deps.heap);
+    await this.#deps.ready();
     if (kind === 'login') return this.#login(exchange, params);
-    if (kind === 'logout') return this.#setCookie(exchange, '', { maxAge: 0 });
+    if (kind === 'logout') {
+      await this.#revokeCookie(request);
+      return this.#setCookie(exchange, '', { maxAge: 0 });
+    }
     const member = this.#deps.open(this.#tokenOf(request), socket);
     const access = { ...member, readOnlyReason: this.#readOnlyReason(request, member.user) };
     const pool = kind === 'view' ? 'view' : 'action';
@@ -122,7 +132,7 @@ export class ConsoleHttp {
     const { mode } = this.#deps;
     if (mode === 'read-only') return 'The member runs with --console=read-only.';
     if (mode === 'auto' && user === undefined && !isLocal(request))
-      return "Without authentication, actions work only from the member's own machine, or with --console=on.";
+      return "Without authentication, actions work only at localhost on the member's own machine, or with --console=on.";
     return undefined;
   }
 
@@ -137,7 +147,14 @@ export class ConsoleHttp {
       { name, password },
       LOGIN_MS,
     );
-    return this.#setCookie(exchange, token);
+    // The new cookie replaces the old one, whose login could then never be ended.
+    await this.#revokeCookie(exchange.request);
+    return this.#setCookie(exchange, this.#deps.logIn(token));
+  }
+
+  async #revokeCookie(request: IncomingMessage): Promise<void> {
+    const token = this.#tokenOf(request);
+    if (token !== undefined) await this.#deps.logOut(token);
   }
 
   /** Without a `Path`, the browser sends the cookie only to the API, wherever a proxy has mounted it. */
@@ -164,14 +181,6 @@ function serveFile(exchange: Exchange, { files }: ConsoleFiles, path: string): v
   const isGzipped = /\bgzip\b(?!;q=0(?:,|$))/.test(String(headers['accept-encoding']));
   const answer = { status: 200, type: file.type, body: isGzipped ? file.gzipped : file.body };
   reply(exchange, answer, { vary: 'accept-encoding', ...(isGzipped && { 'content-encoding': 'gzip' }) });
-}
-
-/** Returns whether the request comes from this machine. A proxy on this machine does not count if it names its client. */
-function isLocal({ socket, headers }: IncomingMessage): boolean {
-  if (['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => headers[name] !== undefined)) return false;
-  const address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
-  // Not all of 127.0.0.0/8, because the sidecar of a service mesh delivers remote traffic from 127.0.0.6.
-  return [UNIX_CLIENT, '::1', '127.0.0.1'].includes(address);
 }
 
 function parsed(body: Buffer, heap: HeapAccount): unknown {

@@ -52,7 +52,7 @@ export interface ConsoleAccess {
   mayRevoke(lease: bigint): boolean;
   /** Returns up to `limit` names of readable locks that start with `prefix` and contain `part`. */
   searchLocks(search: LockSearch): Promise<readonly ByteString[]>;
-  /** Returns the lowest `limit` IDs of the readable leases that match, starting at `from`. */
+  /** Returns the lowest `limit` IDs of the leases that match, starting at `from`. Without the root role, only the user's own. */
   searchLeases(search: LeaseSearch): Promise<readonly bigint[]>;
   /** Returns up to `limit` readable locks that the client of this name holds or awaits. */
   locksOf(client: string, limit: number): Promise<readonly ClientLock[]>;
@@ -66,6 +66,8 @@ export interface ConsoleAccess {
   lease(id: bigint): LeaseFacts | undefined;
   /** Lists up to `limit` open sessions whose ID is at least `from`, of all clients or one. Needs the root role. */
   sessions(from: number, limit: number, client?: string): readonly SessionFacts[];
+  /** Fetches from all members whether the client of each session is connected. Needs the root role. */
+  connections(sessions: readonly number[]): Promise<readonly Connection[]>;
   /** Fetches the last keepalive of these leases from the leader. Needs the root role. */
   renewals(leases: readonly bigint[]): Promise<readonly Renewal[]>;
   /** Fetches the watch streams of each member that lag the most. Needs the root role. */
@@ -111,6 +113,8 @@ export interface LeaseFacts {
   readonly keyCount: number;
   /** The locks that the lease holds or awaits, and that the user may read. */
   readonly locks: readonly ByteString[];
+  /** Whether the lease also has locks that the user may not read. */
+  readonly hasHiddenLocks: boolean;
   keys(): readonly ByteString[];
 }
 
@@ -122,6 +126,9 @@ export interface SessionFacts {
   /** The time since the session's last write, with a resolution of ten seconds. */
   readonly idleMs: number;
 }
+
+/** `unknown` means that no member that responded has the client's connection, but another member may have it. */
+export type Connection = 'connected' | 'disconnected' | 'unknown';
 
 export interface MemberWatches {
   readonly member: string;

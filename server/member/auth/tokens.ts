@@ -15,6 +15,8 @@ import { hasExpired, TokenExtensions } from './token-extensions.js';
 export interface TokenScheme {
   /** Absent if a use does not extend a token. */
   readonly extensions?: TokenExtensions;
+  /** Signs and verifies the console's tokens a second time. Present if the replicated key alone must not grant access. */
+  readonly envelope?: { seal(text: string): string; open(sealed: string): string | undefined };
   /** Returns a token for `user`. Throws if this member is not configured to issue tokens. */
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
   /** Returns the token's user, or undefined if the token is invalid or expired. May throw AUTH_OLD_REVISION. */

@@ -122,6 +122,7 @@ export class Exchange implements SessionExchange {
   #lastLeadership = '';
   #stopListening = noop;
   #unsubscribe = noop;
+  #disconnect = noop;
 
   constructor(sink: SessionSink, deps: ExchangeDeps, caller: Caller, origin: Origin) {
     const { limiter, clock, longCalls } = deps;
@@ -174,6 +175,7 @@ export class Exchange implements SessionExchange {
     this.#stage = 'over';
     this.#stopListening();
     this.#unsubscribe();
+    this.#disconnect();
     this.#replies.close();
     this.#notices.close();
     for (const { abandon, memory } of this.#inFlight.values()) {
@@ -229,6 +231,7 @@ export class Exchange implements SessionExchange {
     const { sessions } = this.#deps;
     this.#stage = 'open';
     this.#session = id;
+    this.#disconnect = sessions.connect(id);
     this.#settled = settled;
     const leadership = leadershipToWire(sessions.leadership);
     this.#lastLeadership = leadershipKey(leadership);

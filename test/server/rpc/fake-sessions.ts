@@ -39,6 +39,8 @@ export class FakeSessions implements SessionMember {
   readonly window = { replies: 1024, bytes: 1_048_576 };
   leadership = LEADERSHIP;
   time = (): ClockReading => ({ timeMs: 0, leadMs: 0 });
+  connect = () => (): void => undefined;
+  isConnected = (): boolean => false;
   readonly registered: string[] = [];
   readonly writes: RecordedWrite[] = [];
   readonly reads: RecordedRead[] = [];

@@ -449,10 +449,26 @@ export interface DelegateRequest {
   load: boolean;
   /** The auth tokens that clients have extended by using them. */
   tokenExtensions: TokenExtension[];
-  /** Whether to return all extensions of auth tokens that the receiver knows. */
+  /** Whether to return all extensions of auth tokens and all console logins that the receiver knows. */
   allExtensions: boolean;
   /** The outcomes that clients have reported to the sender, which has checked their permissions. */
   outcomes: WorkOutcome[];
+  /** The console logins that have begun, been used or been revoked. */
+  consoleLogins: ConsoleLogin[];
+  /** The sessions for which the receiver reports whether their clients are connected to it. */
+  sessions: number[];
+}
+
+/** A login of the web console. It is no TokenExtension, so that no member passes it on without `is_revoked`. */
+export interface ConsoleLogin {
+  /** The token without its signature. */
+  id: string;
+  /** The expiry in cluster time, in milliseconds. */
+  expiresAt: number;
+  /** The number that identifies the user and its current password. */
+  caller: number;
+  /** Whether the user has logged out. */
+  isRevoked: boolean;
 }
 
 /** The expiry of an auth token after its last use. */
@@ -473,6 +489,10 @@ export interface DelegateReply {
   load: LoadPeriod[];
   /** The response to `all_extensions`. */
   tokenExtensions: TokenExtension[];
+  /** The response to `all_extensions`. */
+  consoleLogins: ConsoleLogin[];
+  /** For each requested session, whether its client is connected. Empty if the member does not track that. */
+  connected: boolean[];
 }
 
 /** A member's load during about ten seconds. */
@@ -3181,6 +3201,8 @@ function createBaseDelegateRequest(): DelegateRequest {
     tokenExtensions: [],
     allExtensions: false,
     outcomes: [],
+    consoleLogins: [],
+    sessions: [],
   };
 }
 
@@ -3222,6 +3244,16 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     }
     for (const v of message.outcomes) {
       WorkOutcome.encode(v!, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.consoleLogins) {
+      ConsoleLogin.encode(v!, writer.uint32(82).fork()).join();
+    }
+    if (message.sessions.length !== 0) {
+      writer.uint32(90).fork();
+      for (const v of message.sessions) {
+        writer.double(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -3321,6 +3353,32 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
             message.outcomes.push(WorkOutcome.decode(reader, reader.uint32()));
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.consoleLogins.push(ConsoleLogin.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 11: {
+            if (tag === 89) {
+              message.sessions.push(reader.double());
+
+              continue;
+            }
+
+            if (tag === 90) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.sessions.push(reader.double());
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3349,6 +3407,99 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     message.tokenExtensions = object.tokenExtensions?.map((e) => TokenExtension.fromPartial(e)) || [];
     message.allExtensions = object.allExtensions ?? false;
     message.outcomes = object.outcomes?.map((e) => WorkOutcome.fromPartial(e)) || [];
+    message.consoleLogins = object.consoleLogins?.map((e) => ConsoleLogin.fromPartial(e)) || [];
+    message.sessions = object.sessions?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseConsoleLogin(): ConsoleLogin {
+  return { id: "", expiresAt: 0, caller: 0, isRevoked: false };
+}
+
+export const ConsoleLogin: MessageFns<ConsoleLogin> = {
+  encode(message: ConsoleLogin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.expiresAt !== 0) {
+      writer.uint32(17).double(message.expiresAt);
+    }
+    if (message.caller !== 0) {
+      writer.uint32(25).double(message.caller);
+    }
+    if (message.isRevoked !== false) {
+      writer.uint32(32).bool(message.isRevoked);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ConsoleLogin {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseConsoleLogin();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.expiresAt = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.caller = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isRevoked = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ConsoleLogin>): ConsoleLogin {
+    return ConsoleLogin.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ConsoleLogin>): ConsoleLogin {
+    const message = createBaseConsoleLogin();
+    message.id = object.id ?? "";
+    message.expiresAt = object.expiresAt ?? 0;
+    message.caller = object.caller ?? 0;
+    message.isRevoked = object.isRevoked ?? false;
     return message;
   },
 };
@@ -3421,7 +3572,7 @@ export const TokenExtension: MessageFns<TokenExtension> = {
 };
 
 function createBaseDelegateReply(): DelegateReply {
-  return { renewals: [], watches: [], load: [], tokenExtensions: [] };
+  return { renewals: [], watches: [], load: [], tokenExtensions: [], consoleLogins: [], connected: [] };
 }
 
 export const DelegateReply: MessageFns<DelegateReply> = {
@@ -3437,6 +3588,16 @@ export const DelegateReply: MessageFns<DelegateReply> = {
     }
     for (const v of message.tokenExtensions) {
       TokenExtension.encode(v!, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.consoleLogins) {
+      ConsoleLogin.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.connected.length !== 0) {
+      writer.uint32(50).fork();
+      for (const v of message.connected) {
+        writer.bool(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -3486,6 +3647,32 @@ export const DelegateReply: MessageFns<DelegateReply> = {
             message.tokenExtensions.push(TokenExtension.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.consoleLogins.push(ConsoleLogin.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag === 48) {
+              message.connected.push(reader.bool());
+
+              continue;
+            }
+
+            if (tag === 50) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.connected.push(reader.bool());
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3507,6 +3694,8 @@ export const DelegateReply: MessageFns<DelegateReply> = {
     message.watches = object.watches?.map((e) => WatchLag.fromPartial(e)) || [];
     message.load = object.load?.map((e) => LoadPeriod.fromPartial(e)) || [];
     message.tokenExtensions = object.tokenExtensions?.map((e) => TokenExtension.fromPartial(e)) || [];
+    message.consoleLogins = object.consoleLogins?.map((e) => ConsoleLogin.fromPartial(e)) || [];
+    message.connected = object.connected?.map((e) => e) || [];
     return message;
   },
 };

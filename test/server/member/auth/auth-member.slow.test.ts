@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Credentials } from '../../../../server/member/auth/auth-member.js';
+import { ConsoleLogins } from '../../../../server/member/auth/console-logins.js';
 import { TokenSharing } from '../../../../server/member/auth/token-sharing.js';
 import { Tokens } from '../../../../server/member/auth/tokens.js';
 import { LargeResponses } from '../../../../server/rpc/watch/large-responses.js';
@@ -223,6 +224,7 @@ describe('an auth token', () => {
         node: cluster.member(id).node,
         clock: cluster.clock,
         extensions: tokens.extensions,
+        logins: new ConsoleLogins(),
         ttlMs,
         async send(peer, request) {
           requests += 1;
