@@ -12,6 +12,16 @@ describe.runIf(requirePeer('quorate'))('the web console with authentication', ()
   let server: RunningServer;
   let url: string;
   let root: Client;
+  // The member advertises only this relay, so a client cannot reconnect once it is cut.
+  let relayUrl: string;
+  let isCut = false;
+  const sockets: Socket[] = [];
+  const relay = createServer((socket) => {
+    if (isCut) return void socket.destroy();
+    const upstream = connectTcp(Number(new URL(url).port), '127.0.0.1');
+    for (const one of [socket, upstream]) sockets.push(one.on('error', () => undefined));
+    socket.pipe(upstream).pipe(socket);
+  });
   const auth = (user: string) => ({ auth: { user, password: 'secret' } });
   const call = (path: string, body: object, cookie = '') =>
     fetch(`${url}/console/api/${path}`, {
@@ -27,7 +37,11 @@ describe.runIf(requirePeer('quorate'))('the web console with authentication', ()
     (screen?.blocks[0] as Table | undefined)?.rows.map(({ cells }) => cells.map((cell) => Object(cell).text ?? cell));
 
   beforeAll(async () => {
-    server = await startServer(createConfig({ 'data-dir': ':memory:', ...ANY_PORTS }));
+    await once(relay.listen(0, '127.0.0.1'), 'listening');
+    relayUrl = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
+    server = await startServer(
+      createConfig({ 'data-dir': ':memory:', ...ANY_PORTS, 'advertise-client-urls': relayUrl }),
+    );
     url = server.clientUrls[0] ?? '';
     const setup = await connect(server);
     const { users, roles } = setup.admin;
@@ -44,6 +58,7 @@ describe.runIf(requirePeer('quorate'))('the web console with authentication', ()
   afterAll(async () => {
     await root.close();
     await server.stop();
+    relay.close();
   });
 
   it('refuses a cookie after its logout or the next login, also as a token of the HTTP API', async () => {
@@ -79,22 +94,15 @@ describe.runIf(requirePeer('quorate'))('the web console with authentication', ()
   });
 
   it('shows a client as disconnected as soon as its connection is gone', async () => {
-    const sockets: Socket[] = [];
-    const relay = createServer((socket) => {
-      const upstream = connectTcp(Number(new URL(url).port), '127.0.0.1');
-      for (const one of [socket, upstream]) sockets.push(one.on('error', () => undefined));
-      socket.pipe(upstream).pipe(socket);
-    }).listen(0, '127.0.0.1');
-    await once(relay, 'listening');
-    const { port } = relay.address() as AddressInfo;
-    const client = await connect(`127.0.0.1:${port}`, { name: 'billing', ...auth('root') });
+    const client = await connect(relayUrl, { name: 'billing', ...auth('root') });
     await client.kv.put('k', 'v');
     const cookie = await logIn('root');
     const state = async () => rowsOf(await view('clients', cookie))?.find(([name]) => name === 'billing')?.[1];
     expect(await state()).toBe('connected');
-    relay.close();
+    isCut = true;
     for (const socket of sockets) socket.destroy();
     await expect.poll(state).toBe('disconnected');
     await client.close({ timeout: 0 });
+    expect(await state()).toBe('disconnected');
   });
 });
