@@ -5,6 +5,8 @@ import { WORK_SET_LAYOUT } from './layouts.js';
 export const ITEM_ID_BYTES_MAX = 128;
 /** Precedes the digest in a shortened text. An escaped key never contains it. */
 export const DIGEST_MARK = '%#';
+/** The part of an ID from its digest, from an escape that the digest has cut off, or from a byte that is not UTF-8. */
+const INEXACT_END = new RegExp(`(?:\uFFFD|(?:%C2)?(?:%[0-9A-F]?)?${DIGEST_MARK}).*`, 's');
 
 export function workSetPrefix(name: string): string {
   return `${WORK_SET_LAYOUT.directory}${name}/`;
@@ -18,4 +20,9 @@ export function keyOfItemId(id: string): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Returns the start of the key of an item whose ID ends in a digest. */
+export function keyStartOfItemId(id: string): string {
+  return keyOfItemId(id.replace(INEXACT_END, '')) ?? '';
 }

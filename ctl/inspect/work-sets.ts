@@ -4,7 +4,7 @@ import { itemId } from '#common/platform/item-id.js';
 import { hasError, ITEM_STATES, type ItemState, itemState } from '#common/recipes/item-state.js';
 import { WORK_SET_LAYOUT } from '#common/recipes/layouts.js';
 import { FAILURES, OWNERS } from '#common/recipes/sets.js';
-import { DIGEST_MARK, keyOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
+import { DIGEST_MARK, keyOfItemId, keyStartOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
 import { Failure, ignore } from '../core/failure.js';
 import { type Entry, type Found, type ReadOptions, readRange } from './keys.js';
 import { BOUNDLESS, prefixRange, singleKey } from './ranges.js';
@@ -15,8 +15,6 @@ import { readRememberedProblems, type StuckItem, type StuckWork } from './stuck.
 /** Twice the default of `maxKeys`, so that the items beyond it are shown too. */
 const ITEMS_MAX = 200_000;
 const SLICE_ITEMS = 2_000;
-/** The part of an ID from its digest, from an escape that the digest has cut off, or from a byte that is not UTF-8. */
-const INEXACT_END = new RegExp(`(?:\uFFFD|(?:%C2)?(?:%[0-9A-F]?)?${DIGEST_MARK}).*`, 's');
 const NO_OWNERS: SetKeys['owners'] = new Map();
 
 export interface WorkSetSummary {
@@ -231,7 +229,7 @@ async function findKey(
   const hasId = (entry: Entry): boolean => itemId(entry.key) === id;
   if (key !== undefined) return (await readKey(scope, prefix, key, { keysOnly: true, ...at })).filter(hasId);
   if (!id.includes(DIGEST_MARK)) return [];
-  const start = Buffer.from(keyOfItemId(id.replace(INEXACT_END, '')) ?? '');
+  const start = Buffer.from(keyStartOfItemId(id));
   const range = start.length === 0 ? { key: start, rangeEnd: BOUNDLESS } : prefixRange(start);
   const options = { keysOnly: true, limit: ITEMS_MAX, namespace: scope.namespace + prefix, ...at };
   return (await readRange(scope.admin, range, options)).entries.filter(hasId);

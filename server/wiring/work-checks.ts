@@ -21,7 +21,12 @@ export function createWorkChecks(
   diagnosis: NodeDiagnosis,
 ): { readonly work: WorkMonitor; readonly outcomes: ReportedWork; readonly workSets: WorkSetWatch } {
   const ageOf = (revision: number): number => times.ageOf(revision);
-  const state = (): PieceState => ({ machine: node.machine, ageOf, heldMs: (holder) => page.grants.heldMs(holder) });
+  const state = (): PieceState => ({
+    machine: node.machine,
+    ageOf,
+    itemId,
+    heldMs: (holder) => page.grants.heldMs(holder),
+  });
   const failing = new FailingWork(state);
   const expiries = new ExpiredRuns({ failing, clock, ageOf });
   const lostRuns = new LostRuns({ node, store, clock });

@@ -96,8 +96,8 @@ export class WorkMonitor {
 
   async #check(query: WorkQuery): Promise<WorkReport> {
     const { caller = MEMBER, feed, workSet, electionsOnly, deadline = Infinity } = query;
-    const { node, recipes, times, clock, lostRuns, workSets, remembered = () => [] } = this.#deps;
-    const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
+    const { node, recipes, times, clock, itemId, lostRuns, workSets, remembered = () => [] } = this.#deps;
+    const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at), itemId });
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
     // The metrics need no login.

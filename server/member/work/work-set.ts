@@ -8,8 +8,9 @@ import {
   type WorkerRecord,
   WORKERS,
 } from '#common/recipes/sets.js';
-import { keyOfItemId } from '#common/recipes/work-sets.js';
+import { keyOfItemId, keyStartOfItemId } from '#common/recipes/work-sets.js';
 import { type ByteString, bytesFrom, byteStringFrom } from '../../lib/bytes.js';
+import { prefixKeyRange } from '../../state/model/key-range.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { RecipeObject } from '../recipe-index.js';
 import { type ForeignKeys, keysUnder, recordOf, STUCK_MS, type WorkState, writersMayRead } from './work-state.js';
@@ -18,6 +19,8 @@ import { type ForeignKeys, keysUnder, recordOf, STUCK_MS, type WorkState, writer
 const WORKERS_MAX = 4_096;
 /** The SDK's limit of the prefix. */
 const PREFIX_BYTES_MAX = 1_024;
+/** The most keys, and their bytes, that one check of a set visits to find the items whose ID has a digest. */
+const HASHED_MAX = { keys: 1_000, bytes: 1024 * 1024 } as const;
 
 export interface StoredWorker {
   readonly kv: KeyValue;
@@ -80,7 +83,7 @@ export function unownedTimes(
 }
 
 /**
- * Returns a test of whether an item was deleted. It looks up the item's key, unless the ID has only a digest of it, or the
+ * Returns a test of whether an item was deleted. It looks up the item's key, unless that exceeds `HASHED_MAX`, or the
  * result would reveal a foreign key. The item then counts as deleted when the workers leave it without an owner.
  */
 export function deletedKeys(
@@ -88,12 +91,11 @@ export function deletedKeys(
   prefix: ByteString,
   items: ForeignKeys | undefined,
 ): (id: ByteString) => boolean {
-  const readable = items !== undefined && writersMayRead(state, items) ? items.prefix : undefined;
+  const find = itemFinder(state, items);
   const unownedMs = unownedTimes(state, prefix, workersOf(state, prefix));
   return (id) => {
-    const key = keyOfId(id);
-    if (readable === undefined || key === undefined) return (unownedMs?.(id) ?? 0) >= STUCK_MS;
-    return state.machine.keyIndex.live(readable + key) === undefined;
+    const found = find(id);
+    return found === undefined ? (unownedMs?.(id) ?? 0) >= STUCK_MS : found.kv === undefined;
   };
 }
 
@@ -102,10 +104,37 @@ export function itemRevisions(
   state: WorkState,
   items: ForeignKeys | undefined,
 ): (id: ByteString) => number | undefined {
+  const find = itemFinder(state, items);
+  return (id) => find(id)?.kv?.modRevision;
+}
+
+/** Returns a function that looks up an item. Its result has no `kv` for a deleted item, and is undefined if that is unknown. */
+function itemFinder(
+  state: WorkState,
+  items: ForeignKeys | undefined,
+): (id: ByteString) => { readonly kv: KeyValue | undefined } | undefined {
   if (items === undefined || !writersMayRead(state, items)) return () => undefined;
+  const { keyIndex } = state.machine;
+  const hashed = new Map<string, KeyValue>();
+  const scanned = new Set<ByteString>();
+  const spent = { keys: 0, bytes: 0 };
+  const isOverLimit = (): boolean => spent.keys > HASHED_MAX.keys || spent.bytes > HASHED_MAX.bytes;
+  const hash = (kv: KeyValue): boolean => {
+    spent.keys += 1;
+    spent.bytes += kv.key.length;
+    if (isOverLimit()) return false;
+    hashed.set(state.itemId(bytesFrom(kv.key.slice(items.prefix.length))), kv);
+    return true;
+  };
   return (id) => {
     const key = keyOfId(id);
-    return key === undefined ? undefined : state.machine.keyIndex.live(items.prefix + key)?.modRevision;
+    if (key !== undefined) return { kv: keyIndex.live(items.prefix + key) };
+    const text = bytesFrom(id).toString();
+    const start = items.prefix + byteStringFrom(Buffer.from(keyStartOfItemId(text)));
+    if (!scanned.has(start)) keyIndex.everyLive(prefixKeyRange(start), hash);
+    scanned.add(start);
+    const kv = hashed.get(text);
+    return kv === undefined && isOverLimit() ? undefined : { kv };
   };
 }
 

@@ -72,6 +72,8 @@ export interface WorkState {
   readonly machine: Pick<StateMachine, 'keyIndex' | 'grants' | 'auth'>;
   /** Returns a lower bound of the time since the store reached `revision`. */
   readonly ageOf: (revision: number) => number;
+  /** Returns the ID of a work set's item. `key` is relative to the prefix of the items. */
+  readonly itemId: (key: Uint8Array) => string;
 }
 
 /** Limits what a check parses and returns, because any program can write to the keys of a recipe. */

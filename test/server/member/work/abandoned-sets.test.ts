@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { itemId } from '../../../../common/platform/item-id.js';
 import { ABANDONED_SETS_MAX, AbandonedSets } from '../../../../server/member/work/abandoned-sets.js';
 import type { Command } from '../../../../server/state/model/command.js';
 import type { Event } from '../../../../server/state/model/result.js';
@@ -16,7 +17,7 @@ function start() {
     for (const command of [grant(1n), put(`partitions/${set}/workers/1`, record, { lease: 1n }), end])
       listeners.applied(machine.apply(command).events);
   };
-  const reported = (ageMs = 60_000) => sets.check({ machine, ageOf: () => ageMs }).map(({ name }) => name);
+  const reported = (ageMs = 60_000) => sets.check({ machine, ageOf: () => ageMs, itemId }).map(({ name }) => name);
   return { machine, runWorker, reported, listeners };
 }
 

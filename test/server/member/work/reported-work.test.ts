@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { itemId } from '../../../../common/platform/item-id.js';
 import { OUTCOMES_MAX } from '../../../../common/work-outcomes.js';
 import { WorkOutcome } from '../../../../proto/gen/quorate/v1/report.js';
 import { FailingWork, ITEMS_MAX } from '../../../../server/member/work/failing-work.js';
@@ -27,7 +28,7 @@ function startMember() {
   const members = [1n, 2n].map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] }));
   const forwarded: ReportedOutcome[] = [];
   const machine = StateMachine.create({ members });
-  const state = () => ({ machine, ageOf: () => 0, heldMs: () => 0 });
+  const state = () => ({ machine, ageOf: () => 0, itemId, heldMs: () => 0 });
   const failing = new FailingWork(state);
   const work = new ReportedWork({
     node: { id: 1n, machine },

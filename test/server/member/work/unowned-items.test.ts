@@ -20,7 +20,7 @@ function startSet(owned: number) {
   const check = async (keysLeft = 10_000) => {
     let slices = 0;
     const search = { keysLeft, isComplete: true, pause: async () => (slices += 1) > 0, mayReveal: () => true };
-    const [problem] = await unowned.check({ machine, ageOf: () => 60_000 }, SET, search, 0);
+    const [problem] = await unowned.check({ machine, ageOf: () => 60_000, itemId }, SET, search, 0);
     return { problem, slices, visited: keysLeft - search.keysLeft, isComplete: search.isComplete };
   };
   return { machine, put, check };
