@@ -283,7 +283,7 @@ export class NodeGrantMember {
       // Fetch one extra name to find out whether there are more.
       const names = namesIn(this.#node.machine.grants, range, max + 1);
       const listed = names.slice(0, max);
-      const queues = listed.map((name) => this.#queueReply(name, options));
+      const queues = listed.map((name) => this.#queueReply(name, options, range?.rangeEnd === ''));
       return { header: this.header(), queues, more: names.length > listed.length, time: this.time };
     });
   }
@@ -375,9 +375,11 @@ export class NodeGrantMember {
     });
   }
 
-  #queueReply(name: ByteString, options: RequestOptions | undefined): QueueReply {
+  /** With `isAlone`, the response has only this lock, so its holder keeps all its names. */
+  #queueReply(name: ByteString, options: RequestOptions | undefined, isAlone = false): QueueReply {
     const { grants } = this.#node.machine;
-    const seen = (entry: GrantEntry): GrantEntry => this.#redact(entry, name, options);
+    const seen = (entry: GrantEntry): GrantEntry =>
+      this.#redact(entry, isAlone && entry.token > 0 ? undefined : name, options);
     const queue = grants.queue(name);
     const waiting = queue?.waiting ?? [];
     const granted = queue?.granted ?? [];
@@ -395,11 +397,11 @@ export class NodeGrantMember {
 
   /**
    * Removes the lock names that the caller may not read from an acquire request for several locks. A large request
-   * keeps only the `listed` name, because a listing repeats it for each of its locks and would grow quadratically.
+   * keeps only the `listed` name, if given: a listing repeats it for each lock and would grow quadratically.
    */
-  #redact(entry: GrantEntry, listed: ByteString, options: RequestOptions | undefined): GrantEntry {
+  #redact(entry: GrantEntry, listed: ByteString | undefined, options: RequestOptions | undefined): GrantEntry {
     if (entry.names.length === 1) return entry;
-    const isLarge = entry.names.length > NAMES_PER_SMALL_ENTRY_MAX;
+    const isLarge = listed !== undefined && entry.names.length > NAMES_PER_SMALL_ENTRY_MAX;
     const names = isLarge ? [listed] : entry.names.filter((name) => this.#maySee(name, options));
     if (names.length === entry.names.length) return entry;
     options?.memory?.reserve(REDACTED_ENTRY_BYTES);

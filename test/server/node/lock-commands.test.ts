@@ -40,6 +40,16 @@ it('a listing repeats all names of a small request, and only the listed name of 
   expect(queues).toMatchObject([{ granted: [{ names: lockNames(16) }], waiting: [{ names: ['n7'] }] }]);
 });
 
+it('the holder of a large request has all its names only if one lock is described', async () => {
+  const cluster = await start();
+  const { grants } = cluster.member(1n);
+  const names = lockNames(128).map((name) => `large/${name}`);
+  await cluster.run(grants.acquire(acquire('a', 1n, { names })));
+  const namesIn = async (rangeEnd: string) =>
+    (await cluster.run(grants.describe({ key: 'large/n7', rangeEnd }, 1))).queues[0]?.granted[0]?.names;
+  expect([await namesIn(''), await namesIn('large0')]).toEqual([names, ['large/n7']]);
+});
+
 describe('a forced revocation of a lease', () => {
   it('applies the lock-delay', async () => {
     const cluster = await start();

@@ -440,7 +440,7 @@ export interface GrantEntry {
   attempt: string;
   /**
    * The names of the requested locks, except those for which the caller has no read permission. A request for more than
-   * 16 locks has only the name of the lock under which it is listed.
+   * 16 locks has only the name of the lock under which it is listed, except as the holder in a Describe of one name.
    */
   names: Buffer[];
   /** The owner ID of the request, if any. */
