@@ -69,6 +69,8 @@ export interface ScheduleInfo {
   readonly next: Date | undefined;
   /** The schedule's newest recorded run, which may still be running or may have been skipped. */
   readonly lastRun: PastRun | undefined;
+  /** The `scheduledAt` of a run that `trigger` has requested, until an instance claims it. */
+  readonly pendingRun?: Date;
   /** The number of failed or lost runs in the retained history. */
   readonly failures: number;
 }
@@ -285,9 +287,10 @@ function summariesOf(entries: readonly KeyValue[]): readonly ScheduleInfo[] {
 function summaryOf(name: string, entries: readonly KeyValue[]): ScheduleInfo | undefined {
   const keys = ScheduleKeys.of(name);
   const byKey = new Map(entries.map((kv) => [kv.key, kv]));
-  const { spec, last } = readScheduleState(byKey, keys);
+  const { spec, last, triggered } = readScheduleState(byKey, keys);
   if (spec === undefined && !scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;
   const runs = pastRuns(byKey, keys);
+  const isPending = triggered !== undefined && last !== undefined && triggered > last.slot;
   return {
     name,
     rule: spec?.rule,
@@ -295,6 +298,7 @@ function summaryOf(name: string, entries: readonly KeyValue[]): ScheduleInfo | u
     ...(spec?.every !== undefined && { every: spec.every }),
     next: last?.next === undefined ? undefined : new Date(last.next),
     lastRun: runs[0],
+    ...(isPending && { pendingRun: new Date(triggered) }),
     failures: runs.filter(({ state }) => state === 'failed' || state === 'lost').length,
   };
 }
