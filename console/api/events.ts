@@ -47,7 +47,9 @@ export const events: View = async (request) => {
   const member = request.text('member');
   const found = mergeEvents(all)
     .filter(({ members }) => member === '' || members.includes(member))
-    .filter((event) => `${event.kind} ${eventText(event)}`.toLowerCase().includes(search))
+    .filter((event) =>
+      `${event.kind} ${eventText(event)} ${Buffer.from(event.lock).toString()}`.toLowerCase().includes(search),
+    )
     .toReversed();
   return {
     title: 'Events',

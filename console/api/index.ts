@@ -6,13 +6,13 @@ import type { ActionReply, Session, Text, ViewReply } from '../protocol.js';
 import { code, printable } from './blocks.js';
 import { client, clients } from './clients.js';
 import { events } from './events.js';
-import { prefixRoute } from './key-routes.js';
+import { prefixOf, prefixRoute } from './key-routes.js';
 import { deleteKey, editKey, key, keys, restoreKey } from './keys.js';
 import { lease, leases, revokeLease } from './leases.js';
 import { forceRelease, lock, locks } from './locks.js';
 import { members, removeMember, transferLeadership } from './members.js';
 import { overview } from './overview.js';
-import { type Target, withAllowedActions } from './permissions.js';
+import { type Target, withAllowedActions, withPermissionHint } from './permissions.js';
 import { QUEUE_SCHEDULE_ACTIONS } from './queue-schedules.js';
 import { queue, QUEUE_ACTIONS } from './queues.js';
 import { type Act, type Params, parseParams, Request, type View } from './request.js';
@@ -20,23 +20,14 @@ import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js
 import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.js';
 import { workSet, workSets } from './work-sets.js';
 
+/** The screens that omit what the user may not read. */
+const LISTS = { locks, schedules, services, partitions, 'work-sets': workSets, queues, feeds, leases, events };
 const VIEWS = new Map<string, View>([
-  ...Object.entries({ overview, members, locks, lock, keys, key, schedules, schedule, services, service }),
-  ...Object.entries({
-    partitions,
-    'partition-set': partitionSet,
-    'work-sets': workSets,
-    'work-set': workSet,
-    queues,
-    queue,
-    feeds,
-    feed,
-    leases,
-    lease,
-    clients,
-    client,
-    events,
-  }),
+  ...Object.entries(LISTS).map(([name, list]) => [name, withPermissionHint(list)] as const),
+  ['keys', withPermissionHint(keys, prefixOf)],
+  ...Object.entries({ overview, members, lock, key, schedule, service, queue, feed, lease, clients, client }),
+  ['partition-set', partitionSet],
+  ['work-set', workSet],
 ]);
 const ACTIONS = new Map<string, readonly [Act, Target]>([
   ['transfer-leadership', [transferLeadership, 'cluster']],

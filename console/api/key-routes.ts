@@ -2,11 +2,14 @@
 import { oneLine, tryDecodeUtf8 } from '../../ctl/inspect/index.js';
 import type { Route, Text } from '../protocol.js';
 import { code } from './blocks.js';
-import { bytesOfId, encodeName, type Request } from './request.js';
+import { bytesOfId, encodeName, PARAM_LENGTH_MAX, type Request } from './request.js';
+import { formatSearch } from './search.js';
 
 export type KeysView = 'names' | 'size';
 
 const PARENTS_MAX = 8;
+/** A key of this length fits into a parameter, even if each byte is escaped. */
+const LINKED_BYTES_MAX = 2_000;
 
 /**
  * Returns the route of the keys with a prefix. The parameter `search` is the text of the search field, so it has no
@@ -14,7 +17,8 @@ const PARENTS_MAX = 8;
  */
 export function prefixRoute(prefix: Buffer, view: KeysView = 'names'): Route {
   const text = tryDecodeUtf8(prefix);
-  const where = text !== undefined && oneLine(text) === text ? { search: text } : { prefix: encodeName(prefix) };
+  const where =
+    text !== undefined && oneLine(text) === text ? { search: formatSearch(text) } : { prefix: encodeName(prefix) };
   return { screen: 'keys', ...(prefix.length > 0 && where), ...(view === 'size' && { view }) };
 }
 
@@ -24,6 +28,12 @@ export function prefixOf(request: Request): Buffer {
 
 export function keyRoute(key: Buffer, tab?: 'history'): Route {
   return { screen: 'key', key: encodeName(key), ...(tab !== undefined && { tab }) };
+}
+
+/** Shows a full key as a link. A key that is too long for a parameter links to the list of the keys that start like it. */
+export function keyLink(key: Buffer): Text {
+  const fits = 'key'.length + encodeName(key).length <= PARAM_LENGTH_MAX;
+  return code(key, fits ? keyRoute(key) : prefixRoute(key.subarray(0, LINKED_BYTES_MAX)));
 }
 
 /** Returns links to the folders that contain `key`. */

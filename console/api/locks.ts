@@ -11,6 +11,7 @@ import {
   hasLease,
   isExpiring,
   isListed,
+  pluralize,
   prefixRange,
   type Queue,
   type QueueEntry,
@@ -39,6 +40,8 @@ import { type Act, bytesOfId, encodeName, type Request, type View } from './requ
 
 const ORDERS = { name: GrantOrder.NAME, waiters: GrantOrder.MOST_AWAITED, oldest: GrantOrder.OLDEST } as const;
 const MATCHES_MAX = 200;
+/** The most names of a `multiLock` in a dialog. The lock's screen lists all of them. */
+const DIALOG_NAMES_MAX = 10;
 const DEADLOCKS_MAX = 10;
 const FAILING_ELECTIONS_MAX = 10;
 const ENDS: Readonly<Record<FormerHolder['end'], Cell>> = {
@@ -221,11 +224,25 @@ export const lock: View = async (request) => {
       ...(await deadlockNotices(request, isInCycle)),
       ...(await failingElectionNotices(request, (name) => name.equals(fullName))),
       holders,
+      ...multiLockTables(request, granted),
       waiters,
       ...historyOf(request, fullName, granted),
     ],
   };
 };
+
+function multiLockTables(request: Request, [holder]: Queue['granted']): readonly Table[] {
+  if (holder === undefined || holder.otherNames.length === 0) return [];
+  return [
+    table({
+      title: 'Other names of this multiLock',
+      ...paged(request, holder.otherNames, 'names'),
+      id: encodeName,
+      empty: 'This page has no names.',
+      columns: { Name: (name) => code(name, request.to('lock', { name: encodeName(name) })) },
+    }),
+  ];
+}
 
 function isLoss({ end }: FormerHolder): boolean {
   return end !== 'released' && end !== 'durationOver';
@@ -269,13 +286,21 @@ function historyOf(request: Request, fullName: Buffer, granted: Queue['granted']
   ];
 }
 
+/** Returns a sentence with a leading space, or an empty string for a single lock. */
+function multiLockWarning({ otherNames }: QueueEntry): string {
+  if (otherNames.length === 0) return '';
+  const names = otherNames.slice(0, DIALOG_NAMES_MAX).map((name) => formatBytes(name));
+  const rest = otherNames.length > names.length ? ` and ${otherNames.length - names.length} more` : '';
+  return ` This also releases ${pluralize(otherNames.length, 'other name')} of its multiLock: ${names.join(', ')}${rest}.`;
+}
+
 function forceAction(fullName: Buffer, holder: QueueEntry): Action {
   return {
     name: 'force-release',
     label: 'Force release',
     args: { name: encodeName(fullName), token: String(holder.token) },
     question: `Take the lock from ${describeClient(holder)}?`,
-    consequence: `The holder may keep running until it is notified. The cluster rejects writes that are fenced with its token ${holder.token}.`,
+    consequence: `The holder may keep running until it is notified. The cluster rejects writes that are fenced with its token ${holder.token}.${multiLockWarning(holder)}`,
     typed: formatBytes(fullName),
   };
 }

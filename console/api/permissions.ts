@@ -1,12 +1,27 @@
-/** Removes the actions that the user may not take from a screen. The member checks every action again when it runs. */
-import { parseLeaseId, prefixRange, singleKey } from '../../ctl/inspect/index.js';
+/** Adapts a screen to the user's permissions. The member checks every action again when it runs. */
+import { formatBytes, parseLeaseId, prefixRange, singleKey } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess } from '../../server/http/console/console-port.js';
 import type { Action, Block, Cell, Screen } from '../protocol.js';
-import { bytesOfId } from './request.js';
+import { bytesOfId, type Request, type View } from './request.js';
 
 /** What an action changes: the cluster, the key in `args.key`, the lease in `args.lease`, or the recipe in `args.name`. */
 export type Target = 'cluster' | 'key' | 'lease' | 'cron/' | 'queue/';
 
+/** Returns a view whose empty tables name the missing permission. It is for lists that omit what the user may not read. */
+export function withPermissionHint(view: View, scopeOf = namespaceOf): View {
+  return async (request) => {
+    const screen = await view(request);
+    const prefix = scopeOf(request);
+    if (request.access.mayRead(prefixRange(prefix))) return screen;
+    const keys = prefix.length === 0 ? 'all keys' : `all keys under ${formatBytes(prefix)}`;
+    const empty = { text: `Nothing that you may read matches. You lack the permission to read ${keys}.` };
+    return { ...screen, blocks: screen.blocks.map((one) => (one.kind === 'table' ? { ...one, empty } : one)) };
+  };
+}
+
+const namespaceOf = ({ cluster }: Request): Buffer => Buffer.from(cluster.namespace);
+
+/** Removes the actions that the user may not take. */
 export function withAllowedActions(
   screen: Screen,
   access: ConsoleAccess,

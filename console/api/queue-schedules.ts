@@ -1,8 +1,10 @@
 /** The screen of a work queue's schedules, and the actions on them. */
 import {
+  NO_CONSUMER_TEXT,
   oneLine,
   type QueueInfo,
   type QueueScheduleInfo,
+  queueKeys,
   queues,
   readQueueSchedules,
   removeQueueSchedule,
@@ -12,8 +14,11 @@ import {
   withRecipe,
 } from '../../ctl/inspect/index.js';
 import type { Action, Cell, Screen } from '../protocol.js';
-import { buttons, code, LIST_REFRESH_MS, PAGE_ROWS, pageLinks, state, table } from './blocks.js';
+import { buttons, code, LIST_REFRESH_MS, notice, PAGE_ROWS, pageLinks, state, table } from './blocks.js';
 import type { Act, Request } from './request.js';
+import { formatSearch, keyUnder, parseSearch } from './search.js';
+
+const NO_CONSUMER = notice('warning', 'The queue has no consumer.', 'No job runs until a consumer starts.');
 
 /** Links the number of a queue's schedules to their screen. */
 export function schedulesLink(request: Request, name: string, count: number): Cell {
@@ -22,12 +27,14 @@ export function schedulesLink(request: Request, name: string, count: number): Ce
 
 export async function scheduleScreen(request: Request, scope: Scope, queue: QueueInfo): Promise<Screen> {
   const name = request.text('name');
-  const { schedules, next } = await readQueueSchedules(scope, queue, PAGE_ROWS, request.text('from'));
+  const search = parseSearch(request.text('from'));
+  const from = keyUnder(search, scope.namespace, queueKeys(queue.name).schedules)?.split('/')[0] ?? search;
+  const { schedules, next } = await readQueueSchedules(scope, queue, PAGE_ROWS, from);
   const rows = table({
     title: 'Schedules',
     rows: schedules,
     id: ({ id }) => id,
-    pages: pageLinks(request, next),
+    pages: pageLinks(request, next && formatSearch(next)),
     empty: 'This page has no schedules.',
     example: "await queue.schedule('report', { every: 3_600_000 }, job)",
     columns: {
@@ -37,6 +44,10 @@ export async function scheduleScreen(request: Request, scope: Scope, queue: Queu
       Group: ({ group }) => group && code(oneLine(group), request.to('queue', { name, group })),
       'Next due time': (schedule) => (schedule.next === undefined ? 'never' : { at: schedule.next.getTime() }),
       Postponed: ({ delay, reason }) => reason && state(delay === 'earlier-job' ? 'neutral' : 'warning', reason),
+      ...(schedules.some(({ pendingJob }) => pendingJob !== undefined) && {
+        'Pending job': ({ pendingJob: job }: QueueScheduleInfo) =>
+          job && code(job, request.to('queue', { name, search: job })),
+      }),
       Actions: (schedule) => buttons(...actionsOf(request, schedule)),
     },
   });
@@ -45,7 +56,7 @@ export async function scheduleScreen(request: Request, scope: Scope, queue: Queu
     parents: [{ text: 'Queues', to: request.to('queues') }, code(name, request.to('queue', { name }))],
     filters: [{ name: 'from', label: 'Start at ID' }],
     refreshMs: LIST_REFRESH_MS,
-    blocks: [rows],
+    blocks: [...(queue.stats.consumers === 0 ? [NO_CONSUMER] : []), rows],
   };
 }
 
@@ -71,9 +82,10 @@ function actionsOf(request: Request, { id }: QueueScheduleInfo): readonly Action
 }
 
 const trigger: Act = (request) =>
-  withRecipe(request.cluster, queues, request.required('name'), async ({ name }, scope) => ({
-    done: `The job ${await triggerQueueSchedule(scope, name, request.required('schedule'))} was added.`,
-  }));
+  withRecipe(request.cluster, queues, request.required('name'), async ({ name, stats }, scope) => {
+    const job = await triggerQueueSchedule(scope, name, request.required('schedule'));
+    return { done: `The job ${job} was added${stats.consumers === 0 ? `, but ${NO_CONSUMER_TEXT}` : ''}.` };
+  });
 
 const remove: Act = (request) =>
   withRecipe(request.cluster, queues, request.required('name'), async ({ name }, scope) => {

@@ -6,11 +6,14 @@ import {
   Failure,
   findJob,
   type GroupInfo,
+  jobIdOfKey,
   type JobInfo,
   oneLine,
   payloadText,
   pluralize,
   type QueueDetails,
+  type QueueInfo,
+  queueKeys,
   queueOf,
   queues,
   readDeadLetters,
@@ -22,9 +25,22 @@ import {
   withRecipe,
 } from '../../ctl/inspect/index.js';
 import type { Action, Block, Cell, Screen } from '../protocol.js';
-import { buttons, code, duration, facts, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
+import {
+  buttons,
+  code,
+  duration,
+  facts,
+  LIST_REFRESH_MS,
+  notice,
+  PAGE_ROWS,
+  paged,
+  pageLinks,
+  state,
+  table,
+} from './blocks.js';
 import { scheduleScreen, schedulesLink } from './queue-schedules.js';
 import type { Act, Request, View } from './request.js';
+import { keyUnder } from './search.js';
 import { leaseLink, problems, truncation } from './work.js';
 
 /** The most dead letters that one action retries or discards, so that it ends within the time limit of a request. */
@@ -32,6 +48,8 @@ const REPAIRS_MAX = 500;
 const PAYLOAD_CELL_LENGTH = 120;
 /** Each refresh lists the groups, so a queue with many of them is refreshed less often. */
 const MANY_GROUPS = { count: 1_000, refreshMs: 15_000 } as const;
+/** Each refresh of a search reads the queue's jobs again. */
+const SEARCH_REFRESH_MS = { perJob: 2, max: 60_000 } as const;
 
 export const queue: View = (request) =>
   withRecipe(request.cluster, queues, request.required('name'), async (info, scope) => {
@@ -44,13 +62,8 @@ export const queue: View = (request) =>
         { name: 'group', label: 'Group' },
       ],
     };
-    const id = request.text('search');
     const group = request.text('group') || undefined;
-    if (id !== '') {
-      const { job, gap } = await findJob(await readJobSource(scope, info.name), id, group);
-      // A search reads the queue's jobs, so the page does not repeat it.
-      return { ...screen, refreshMs: 0, blocks: job === undefined ? [notFound(id, gap)] : jobBlocks(request, job) };
-    }
+    if (request.text('search') !== '') return { ...screen, ...(await jobScreen(request, scope, info, group)) };
     if (group !== undefined) return { ...screen, ...(await groupScreen(request, scope, info.name, group)) };
     const { ready, delayed, active, dead } = info.stats;
     const from = request.number('from', 0);
@@ -100,6 +113,24 @@ export const queue: View = (request) =>
       ],
     };
   });
+
+async function jobScreen(
+  request: Request,
+  scope: Scope,
+  { name, stats }: QueueInfo,
+  group: string | undefined,
+): Promise<Pick<Screen, 'blocks' | 'refreshMs'>> {
+  const costMs = (stats.ready + stats.delayed + stats.active) * SEARCH_REFRESH_MS.perJob;
+  const refreshMs = Math.min(Math.max(LIST_REFRESH_MS, costMs), SEARCH_REFRESH_MS.max);
+  const source = await readJobSource(scope, name);
+  const search = request.text('search');
+  const key = keyUnder(search, scope.namespace, queueKeys(name).prefix);
+  const id = key === undefined ? search : await jobIdOfKey(source, key);
+  if (id === undefined)
+    return { refreshMs, blocks: [notice('neutral', 'No job has this key.', "A job's key changes with its state.")] };
+  const { job, gap } = await findJob(source, id, group);
+  return { refreshMs, blocks: job === undefined ? [notFound(id, gap)] : jobBlocks(request, job) };
+}
 
 async function groupScreen(
   request: Request,

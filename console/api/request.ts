@@ -14,6 +14,7 @@ import { silentLogger } from '../../client/lib/logger.js';
 import { type ClusterAccess, Failure, usageError, wholeNumber } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess } from '../../server/http/console/console-port.js';
 import type { Route, Screen } from '../protocol.js';
+import { formatSearch, parseSearch, SEARCH_FIELDS } from './search.js';
 
 export type View = (request: Request) => Promise<Screen>;
 /** Performs an action. Resolves with a sentence that confirms it, and with the screen to show if its own is gone. */
@@ -25,7 +26,7 @@ const REQUEST_MS_MAX = 10_000;
 const READ_BYTES_MAX = 64 * 1024 * 1024;
 const PARAMS_MAX = 16;
 /** The limit of every parameter except a key's new `value`. Parameters are repeated in the links of each row. */
-const PARAM_LENGTH_MAX = 8_192;
+export const PARAM_LENGTH_MAX = 8_192;
 
 export type Params = Readonly<Record<string, string>>;
 
@@ -40,6 +41,12 @@ export function parseParams(body: unknown): Params {
       throw usageError(`a parameter has ${name.length + length} characters, and the limit is ${PARAM_LENGTH_MAX}`);
   }
   return Object.fromEntries(entries);
+}
+
+function mapSearchFields(params: Params, convert: (text: string) => string): Params {
+  return Object.fromEntries(
+    Object.entries(params).map(([name, value]) => [name, SEARCH_FIELDS.has(name) ? convert(value) : value]),
+  );
 }
 
 export class Request {
@@ -57,7 +64,7 @@ export class Request {
 
   /** A view reads this member's own state, so it needs no leader. An action reads linearizably. */
   constructor(kind: 'view' | 'action', name: string, params: Params, access: ConsoleAccess) {
-    this.params = params;
+    this.params = kind === 'view' ? mapSearchFields(params, parseSearch) : params;
     this.access = access;
     this.#screen = name;
     const inProcess = adapted(access.transport, kind === 'view' ? LOCAL_READS : {}, (bytes) => {
@@ -107,13 +114,13 @@ export class Request {
   /** Returns the route of this screen with some parameters changed. An empty one is removed. */
   with(changes: Readonly<Record<string, string>>): Route {
     const params = Object.entries({ ...this.params, ...changes }).filter(([, value]) => value !== '');
-    return { ...Object.fromEntries(params), screen: this.#screen };
+    return { ...mapSearchFields(Object.fromEntries(params), formatSearch), screen: this.#screen };
   }
 
   /** Returns the route of another screen in the same namespace. */
   to(screen: string, params: Readonly<Record<string, string>> = {}): Route {
     const { namespace } = this.cluster;
-    return { screen, ...(namespace !== '' && { namespace }), ...params };
+    return { screen, ...mapSearchFields({ ...(namespace !== '' && { namespace }), ...params }, formatSearch) };
   }
 
   async close(): Promise<void> {

@@ -3,12 +3,15 @@ import type { PastRun, ScheduleInfo } from '../../client/index.js';
 import {
   displayedState,
   Failure,
+  isUnattended,
+  type ListedSchedule,
   openSchedule,
+  pendingText,
   readCurrentRun,
   readSchedulePage,
   timingText,
 } from '../../ctl/inspect/index.js';
-import type { Action, Cell, Tone } from '../protocol.js';
+import type { Action, Cell, Notice, Tone } from '../protocol.js';
 import {
   code,
   duration,
@@ -16,6 +19,7 @@ import {
   gapNotice,
   LIST_REFRESH_MS,
   NAMESPACE_FILTER,
+  notice,
   PAGE_ROWS,
   paged,
   pageLinks,
@@ -23,6 +27,7 @@ import {
   table,
 } from './blocks.js';
 import type { Act, Request, View } from './request.js';
+import { matchesListed } from './search.js';
 
 const TONES: Readonly<Record<PastRun['state'] | 'waiting', Tone>> = {
   succeeded: 'good',
@@ -49,9 +54,26 @@ function nextRun(next: Date | undefined): Cell | undefined {
   return lateMs > OVERDUE_MS ? state('warning', `overdue for ${duration(lateMs)}`) : { at: next.getTime() };
 }
 
+function pendingCell(info: ListedSchedule): Cell | undefined {
+  const text = pendingText(info);
+  return text && state(isUnattended(info) ? 'warning' : 'neutral', text);
+}
+
+function pendingNotice(info: ListedSchedule): readonly Notice[] {
+  const text = pendingText(info);
+  if (text === undefined) return [];
+  const title = `The requested run is ${text}.`;
+  const advice = 'The next instance starts the run, unless its option missed or startWithin skips it.';
+  return [isUnattended(info) ? notice('warning', title, advice) : notice('neutral', title)];
+}
+
 export const schedules: View = async (request) => {
   const offset = request.number('from', 0);
-  const page = await readSchedulePage(request.cluster, { search: request.text('search'), offset, limit: PAGE_ROWS });
+  const page = await readSchedulePage(request.cluster, {
+    matches: (one) => matchesListed(request.text('search'), one),
+    offset,
+    limit: PAGE_ROWS,
+  });
   const rows = table({
     title: 'Schedules',
     rows: page.schedules,
@@ -67,6 +89,7 @@ export const schedules: View = async (request) => {
       'Last run': ({ currentRun, lastRun }) => runState((currentRun ?? lastRun)?.state),
       By: ({ currentRun, lastRun }) => lastRun && code((currentRun ?? lastRun).by),
       Failures: ({ failures }) => failures,
+      ...(page.schedules.some(({ pendingRun }) => pendingRun !== undefined) && { 'Requested run': pendingCell }),
     },
   });
   const filters = [{ name: 'search', label: 'Search' }, NAMESPACE_FILTER];
@@ -116,6 +139,7 @@ export const schedule: View = async (request) => {
     actions: timingText(info) === undefined ? [remove] : [run, remove],
     refreshMs: LIST_REFRESH_MS,
     blocks: [
+      ...pendingNotice({ ...info, currentRun: current }),
       facts({
         Rule: timingCell(info),
         'Time zone': info.timezone,
@@ -146,7 +170,8 @@ export const schedule: View = async (request) => {
 
 export const runSchedule: Act = async (request) => {
   const { info, schedules: api } = await open(request);
-  return { done: `A run was requested for ${(await api.trigger(info.name)).toISOString()}.` };
+  const scheduledAt = await api.trigger(info.name);
+  return { done: `A run was requested for ${scheduledAt.toISOString()}. It is pending until an instance starts it.` };
 };
 
 export const removeSchedule: Act = async (request) => {

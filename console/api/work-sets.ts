@@ -1,17 +1,23 @@
 /** The screens of work sets: the list, and the workers and items of one set. */
 import {
+  FAILURES,
   ITEM_STATES,
   type ItemInfo,
   type ItemPage,
+  keyOfItemId,
+  OWNERS,
   readItemPage,
   shownKey,
   waitText,
+  splitRecipeName,
   withRecipe,
+  type WorkSetDetails,
   workSetDetails,
   type WorkSetWorker,
+  workSetPrefix,
   workSets as summaries,
 } from '../../ctl/inspect/index.js';
-import type { Block, Screen, Tone } from '../protocol.js';
+import type { Block, Cell, Screen, Tone } from '../protocol.js';
 import {
   clientLink,
   code,
@@ -24,7 +30,9 @@ import {
   state,
   table,
 } from './blocks.js';
+import { keyLink, prefixRoute } from './key-routes.js';
 import type { Request, View } from './request.js';
+import { keyUnder } from './search.js';
 import { leaseLink, listView, problems, workerState } from './work.js';
 
 /** A screen that reads all items of a large set is refreshed less often. */
@@ -94,21 +102,35 @@ function workersOf({ access }: Request, { workers, ownersPrefix }: ItemPage): re
 }
 
 function readAll(request: Request): Promise<Contents> {
-  return withRecipe(request.cluster, workSetDetails, request.required('name'), ({ prefix, workers, items, gap }) => {
+  return withRecipe(request.cluster, workSetDetails, request.required('name'), (set, { namespace }) => {
+    const { prefix, workers, items, gap } = set;
     const counts = { invalid: 0, failing: 0, unowned: 0, running: 0 };
     for (const item of items) counts[item.state] += 1;
-    const search = request.text('search').toLowerCase();
     const wanted = request.oneOf('state', ['', ...ITEM_STATES]);
-    const matches = ({ key, id, owner = '', error = '' }: ItemInfo): boolean =>
-      search === '' || [key.toString(), id, owner, error].some((text) => text.toLowerCase().includes(search));
+    const matches = itemMatcher(request.text('search'), namespace, set);
     const found = items.filter((item) => (wanted === '' || item.state === wanted) && matches(item));
     const refreshMs = Math.max(LIST_REFRESH_MS, items.length * REFRESH_MS_PER_ITEM);
     return { prefix, workers, counts, page: paged(request, found), gap, refreshMs };
   });
 }
 
+/** Matches a part of an item's key, owner or error, or a full key: the item's own, or that of its owner or failure. */
+function itemMatcher(search: string, namespace: string, { name, prefix }: WorkSetDetails): (item: ItemInfo) => boolean {
+  const own = workSetPrefix(name);
+  const pastedId = keyUnder(search, namespace, own + OWNERS, own + FAILURES);
+  const pastedKey = keyUnder(search, namespace, prefix ?? '');
+  const part = search.toLowerCase();
+  return ({ key, id, owner = '', error = '' }) =>
+    search === '' ||
+    id === pastedId ||
+    (pastedKey !== undefined && key.toString().startsWith(pastedKey)) ||
+    [key.toString(), id, owner, error].some((text) => text.toLowerCase().includes(part));
+}
+
 function screenOf(request: Request, { prefix, workers, counts, page, gap, refreshMs }: Contents): Screen {
   const problem = workers.find((worker) => worker.problem !== undefined)?.problem;
+  const { namespace } = splitRecipeName(request.cluster.namespace, summaries, request.text('name'));
+  const fullPrefix = prefix === undefined ? undefined : Buffer.from(namespace + prefix);
   return {
     title: request.text('name'),
     parents: [{ text: 'Work sets', to: request.to('work-sets') }],
@@ -120,7 +142,7 @@ function screenOf(request: Request, { prefix, workers, counts, page, gap, refres
       ...(problem === undefined ? [] : [notice('warning', 'The workers start no further items.', problem)]),
       ...(gap === undefined ? [] : [notice('neutral', `The list is incomplete: ${gap}.`)]),
       facts({
-        Prefix: prefix && code(prefix),
+        Prefix: fullPrefix && code(fullPrefix, prefixRoute(fullPrefix)),
         Running: counts.running,
         Failing: problems(counts.failing),
         Invalid: problems(counts.invalid),
@@ -139,20 +161,26 @@ function screenOf(request: Request, { prefix, workers, counts, page, gap, refres
           Lease: ({ lease }) => leaseLink(lease),
         },
       }),
-      itemTable(page),
+      itemTable(page, fullPrefix),
     ],
     refreshMs,
   };
 }
 
-function itemTable(page: Contents['page']): Block {
+/** Without the prefix, or if the key is known only by its digest, there is no full key to link to. */
+function keyCell(item: ItemInfo, fullPrefix: Buffer | undefined): Cell {
+  const isDigest = keyOfItemId(item.id) === undefined && item.key.toString() === item.id;
+  return fullPrefix === undefined || isDigest ? code(shownKey(item)) : keyLink(Buffer.concat([fullPrefix, item.key]));
+}
+
+function itemTable(page: Contents['page'], fullPrefix: Buffer | undefined): Block {
   return table({
     title: 'Items, those with a problem first',
     ...page,
     id: ({ id }) => id,
     empty: 'No item matches. Each key under the prefix is an item.',
     columns: {
-      Key: (item) => code(shownKey(item)),
+      Key: (item) => keyCell(item, fullPrefix),
       State: (item) => state(TONES[item.state], item.state),
       Owner: ({ owner = '' }) => clientLink(owner),
       Failures: ({ failures }) => failures,

@@ -10,6 +10,7 @@ import {
   type Recipe,
   type ServiceInfo,
   services as serviceRecipe,
+  splitRecipeName,
   withRecipe,
 } from '../../ctl/inspect/index.js';
 import type { Block, Cell } from '../protocol.js';
@@ -26,24 +27,30 @@ import {
   type TableSpec,
 } from './blocks.js';
 import type { Request, View } from './request.js';
+import { matchesListed } from './search.js';
 
 /** A list screen. `detail` is the screen that each name links to. */
 interface ListSpec<Info> extends Pick<TableSpec<Info>, 'title' | 'columns' | 'example'> {
   readonly detail: string;
 }
 
-export function listView<Info extends { readonly name: string }>(
-  recipe: Recipe<Info>,
-  { detail, ...spec }: ListSpec<Info>,
-): View {
+interface ListRow {
+  readonly name: string;
+  /** The prefix of the application's keys that a feed or work set follows. */
+  readonly prefix?: string | undefined;
+}
+
+export function listView<Info extends ListRow>(recipe: Recipe<Info>, { detail, ...spec }: ListSpec<Info>): View {
   return async (request) => {
     const { rows, gap } = await listRecipe(request.cluster, recipe);
+    const matches = ({ name, prefix }: Info): boolean => {
+      const own = splitRecipeName(request.cluster.namespace, recipe, name);
+      const prefixes = [`${recipe.directory}${own.name}/`, ...(prefix ? [prefix] : [])];
+      return matchesListed(request.text('search'), { name, namespace: own.namespace, prefixes });
+    };
     const list = table<Info>({
       ...spec,
-      ...paged(
-        request,
-        rows.filter(({ name }) => name.includes(request.text('search'))),
-      ),
+      ...paged(request, rows.filter(matches)),
       id: ({ name }) => name,
       empty: `No ${recipe.noun} matches. One appears here when a client uses it.`,
       columns: {

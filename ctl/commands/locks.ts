@@ -26,7 +26,7 @@ import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { suggest } from '../output/suggestion.js';
 import { oneLine } from '#common/control-characters.js';
-import { pluralize, formatBytes } from '../output/text.js';
+import { jsonBytes, pluralize, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 import { warnOfConflict } from './name-warnings.js';
@@ -124,6 +124,7 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
       [holderLabel(holder), describeClient(holder)],
       ['token', `${holder.token}`],
       ['for', ageText(holder)],
+      ['together with', holder.otherNames.length === 0 ? undefined : otherNamesText(holder)],
       ['value', holder.value.length === 0 ? undefined : formatBytes(holder.value)],
       hasLease(holder) ? ['lease', holder.lease] : ['owner', holder.owner],
       ['expires in', remainingText(holder)],
@@ -133,6 +134,10 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
   const queued = waitingCount === 0 ? 'no waiters' : `${pluralize(waitingCount, 'waiter')}:`;
   const parts = [oneLine(`${kind} ${name}`), ...(holders.length === 0 ? ['not held'] : holders), queued];
   return [...parts, ...(waiting.length === 0 ? [] : [grid(waiterColumns, waiting)])].join('\n');
+}
+
+function otherNamesText({ otherNames }: QueueEntry): string {
+  return otherNames.map((name) => formatBytes(name)).join(', ');
 }
 
 /** The lock-delay of an expiring lock also follows its normal end, which is no loss. */
@@ -197,15 +202,25 @@ export async function forceRelease(call: Call, name: string, queues: readonly Qu
   await admin.rpc.write(CoordinationDefinition, 'force', { name: queue.fullName, token: BigInt(token), reason });
   const now = await queueNow(await cluster(), queue);
   const next = now?.granted.find(({ attempt }) => queue.granted.every((before) => before.attempt !== attempt));
+  const isMultiLock = holder.otherNames.length > 0;
   return doneView(
     [
       oneLine(`${queue.kind} ${queue.name} was forcibly released from ${describeClient(holder)}.`),
+      ...(isMultiLock
+        ? [oneLine(`The other names of its multiLock were released too: ${otherNamesText(holder)}.`)]
+        : []),
       'The former holder may keep running until it is notified. The cluster rejects writes fenced with its token.',
       ...(now === undefined
         ? []
         : [oneLine(next === undefined ? waitText(now) : `${describeClient(next)} holds it now.`)]),
     ].join('\n'),
-    { kind: queue.kind, name: queue.name, taken: attemptJson(holder), next: next && attemptJson(next) },
+    {
+      kind: queue.kind,
+      name: queue.name,
+      taken: attemptJson(holder),
+      next: next && attemptJson(next),
+      ...(isMultiLock && { alsoReleased: holder.otherNames.map((one) => jsonBytes(one)) }),
+    },
   );
 }
 

@@ -1,13 +1,21 @@
 /** `queues schedules`, `queues trigger` and `queues unschedule`. */
 import { oneLine } from '#common/control-characters.js';
-import { readQueueSchedules, removeQueueSchedule, triggerQueueSchedule } from '../inspect/queue-schedules.js';
+import {
+  NO_CONSUMER_TEXT,
+  type QueueScheduleInfo,
+  readQueueSchedules,
+  removeQueueSchedule,
+  triggerQueueSchedule,
+} from '../inspect/queue-schedules.js';
 import { queues } from '../inspect/queues.js';
 import { timingText } from '../inspect/schedules.js';
+import type { Column } from '../output/grid.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 import { namedCommand } from './recipes.js';
 
 const DEFAULT_LIMIT = 100;
+const pendingColumn: Column<QueueScheduleInfo> = { title: 'WAITS FOR A CONSUMER', of: ({ pendingJob }) => pendingJob };
 
 export const list: Command = namedCommand(queues, async (queue, scope, { opts, output }) => {
   const limit = opts.number('limit', 1) ?? DEFAULT_LIMIT;
@@ -23,15 +31,17 @@ export const list: Command = namedCommand(queues, async (queue, scope, { opts, o
       { title: 'GROUP', of: ({ group }) => group },
       { title: 'NEXT', of: (schedule) => schedule.next?.toISOString() ?? 'never' },
       { title: 'POSTPONED', of: ({ reason }) => reason },
+      ...(schedules.some(({ pendingJob }) => pendingJob !== undefined) ? [pendingColumn] : []),
     ],
     raw: ({ id }) => id,
     none: 'no schedules',
   });
 });
 
-export const trigger: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''] }) => {
+export const trigger: Command = namedCommand(queues, async ({ name, stats }, scope, { args: [, id = ''] }) => {
   const job = await triggerQueueSchedule(scope, name, id);
-  return doneView(oneLine(`added the job ${job} to ${name}`), { job }, job);
+  const note = stats.consumers === 0 ? NO_CONSUMER_TEXT : undefined;
+  return { ...doneView(oneLine(`added the job ${job} to ${name}`), { job }, job), note };
 });
 
 export const remove: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''] }) => {

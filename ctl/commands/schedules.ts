@@ -6,6 +6,7 @@ import {
   type ListedSchedule,
   listSchedules,
   openSchedule,
+  pendingText,
   readCurrentRun,
   timingText,
 } from '../inspect/schedules.js';
@@ -44,16 +45,27 @@ export const ls: Command = async ({ output, cluster }) => {
     output.progress(`read ${pluralize(count, 'schedule')}`),
   );
   if (gap !== undefined) output.note(`other namespaces may have more schedules (${gap}): select one with --namespace`);
-  return listView({ rows: schedules, columns, raw: ({ name }) => name, none: 'no schedules' });
+  const hasPending = schedules.some(({ pendingRun }) => pendingRun !== undefined);
+  return listView({
+    rows: schedules,
+    columns: hasPending ? [...columns, { title: 'TRIGGERED RUN', of: pendingText }] : columns,
+    raw: ({ name }) => name,
+    none: 'no schedules',
+  });
 };
 
 export const history: Command = async ({ args, cluster }) => {
   const { client, namespace, name } = await openSchedule(await cluster(), args[0] ?? '');
   const rows = await client.schedules.history(name);
-  if (rows.length === 0) throw new Failure('notFound', `no runs found for the schedule ${JSON.stringify(name)}`);
   const current = await readCurrentRun(await cluster(), namespace, name);
+  const [info] = await client.schedules.list({ names: [name] });
+  const pending = info && pendingText({ ...info, currentRun: current });
+  const note = pending && `a triggered run is ${pending}`;
+  if (rows.length === 0)
+    throw new Failure('notFound', `no runs found for the schedule ${JSON.stringify(name)}`, { hint: note });
   return listView({
     rows,
+    note,
     columns: [
       { title: 'SCHEDULED FOR', of: ({ scheduledAt }) => scheduledAt.toISOString() },
       { title: 'STATE', of: (run) => displayedState(run, current) },
@@ -72,7 +84,11 @@ export const trigger: Command = async ({ args, cluster }) => {
   const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const scheduledAt = await client.schedules.trigger(name);
   const when = scheduledAt.toISOString();
-  return doneView(oneLine(`triggered ${name}: \`cron history\` will list the run as ${when}`), { scheduledAt }, when);
+  return doneView(
+    oneLine(`triggered ${name}: \`cron history\` will list the run as ${when}, once an instance starts it`),
+    { scheduledAt },
+    when,
+  );
 };
 
 export const remove: Command = async ({ args, cluster }) => {

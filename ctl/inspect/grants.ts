@@ -42,6 +42,8 @@ export interface QueueEntry {
   readonly isInLockDelay: boolean;
   /** The remaining time of the holder of an expiring lock. */
   readonly remainingMs?: number;
+  /** The other full names of a `multiLock`. Above 16 names, only the holder of a lock that is read alone has them. */
+  readonly otherNames: readonly Buffer[];
 }
 
 export interface Queue {
@@ -181,7 +183,7 @@ export function queueJson({ isAlias: _isAlias, ...queue }: Queue): object {
 }
 
 export function attemptJson(attempt: QueueEntry): object {
-  const { metadata, value, isInLockDelay, ...facts } = attempt;
+  const { metadata, value, isInLockDelay, otherNames: _otherNames, ...facts } = attempt;
   const since = new Date(Date.now() - attempt.ageMs).toISOString();
   // `isBar` is the released name in the JSON output.
   return { ...facts, isBar: isInLockDelay, since, metadata: jsonBytes(metadata), value: jsonBytes(value) };
@@ -215,21 +217,24 @@ function queueFrom(
   const relative = name.subarray(Buffer.byteLength(namespace));
   const text = tryDecodeUtf8(relative) ?? relative.toString('latin1');
   const parts = splitFullName(text, [...lockKinds, 'election']);
-  const hasAlias = ({ attempt, names }: GrantEntry): boolean =>
-    isRestAlias(name.toString('latin1'), { attempt, names: names.map((one) => one.toString('latin1')) });
+  const hasAlias = (entry: GrantEntry): boolean => isAliasOf(entry, name);
   return {
     kind: parts?.kind ?? 'other',
     name: parts?.namespace === '' ? parts.name : text,
     fullName: name,
-    granted: granted.map(attemptFrom),
-    waiting: waiting.map(attemptFrom),
+    granted: granted.map((entry) => attemptFrom(entry, name)),
+    waiting: waiting.map((entry) => attemptFrom(entry, name)),
     waitingCount,
     // The list of a namespace lacks `mutex/NAME`, so the alias is the only row of the lock there.
     isAlias: namespace === '' && granted.every(hasAlias) && waiting.every(hasAlias),
   };
 }
 
-function attemptFrom(entry: GrantEntry): QueueEntry {
+function isAliasOf({ attempt, names }: GrantEntry, name: Buffer): boolean {
+  return isRestAlias(name.toString('latin1'), { attempt, names: names.map((one) => one.toString('latin1')) });
+}
+
+function attemptFrom(entry: GrantEntry, name: Buffer): QueueEntry {
   const { attempt, owner, metadata, value, weight, priority, mode, remainingMs } = entry;
   return {
     attempt,
@@ -243,6 +248,7 @@ function attemptFrom(entry: GrantEntry): QueueEntry {
     weight,
     priority,
     isInLockDelay: entry.isBar,
+    otherNames: isAliasOf(entry, name) ? [] : entry.names.filter((one) => !one.equals(name) && !isAliasOf(entry, one)),
     ...(entry.token > 0n && remainingMs !== undefined && { remainingMs }),
   };
 }

@@ -2,6 +2,7 @@
 export { escapeMultiline, oneLine } from '#common/control-characters.js';
 export { clientNameIn, shortClientName } from '#common/client-name.js';
 export { formatId } from '#common/format.js';
+export { queueKeys } from '#common/recipes/queue.js';
 export { formatDuration } from '../core/duration.js';
 export type { Exit } from '../core/exit.js';
 export { Failure, toFailure, ignore, usageError } from '../core/failure.js';
@@ -38,7 +39,7 @@ export {
   readGrantPage,
   splitFullName,
 } from './grants.js';
-export { findJob, type JobInfo, payloadText, queueOf, readJobSource } from './jobs.js';
+export { findJob, jobIdOfKey, type JobInfo, payloadText, queueOf, readJobSource } from './jobs.js';
 export { type Change, readHistory } from './key-history.js';
 export { listDir } from './key-tree.js';
 export { type Group, readUsage, shareText, type Size } from './key-usage.js';
@@ -49,6 +50,7 @@ export { partitionSets, rangesText } from './partitions.js';
 export { cancelGroup, type GroupInfo, readGroup } from './queue-groups.js';
 export {
   type QueueScheduleInfo,
+  NO_CONSUMER_TEXT,
   readQueueSchedules,
   removeQueueSchedule,
   triggerQueueSchedule,
@@ -63,10 +65,29 @@ export {
   repairDeadLetters,
 } from './queues.js';
 export { prefixRange, singleKey } from './ranges.js';
-export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
-export { displayedState, openSchedule, readCurrentRun, readSchedulePage, timingText } from './schedules.js';
+export { listRecipe, type Recipe, type Scope, splitRecipeName, withRecipe } from './recipes.js';
+export {
+  displayedState,
+  isUnattended,
+  type ListedSchedule,
+  openSchedule,
+  pendingText,
+  readCurrentRun,
+  readSchedulePage,
+  timingText,
+} from './schedules.js';
 export { type ServiceInfo, services } from './services.js';
 export { failuresText, readFailingElections } from './stuck.js';
 export { ITEM_STATES } from '#common/recipes/item-state.js';
+export { FAILURES, OWNERS } from '#common/recipes/sets.js';
+export { keyOfItemId, workSetPrefix } from '#common/recipes/work-sets.js';
 export { type ItemPage, readItemPage } from './work-set-page.js';
-export { type ItemInfo, type WorkSetWorker, shownKey, waitText, workSetDetails, workSets } from './work-sets.js';
+export {
+  type ItemInfo,
+  type WorkSetDetails,
+  type WorkSetWorker,
+  shownKey,
+  waitText,
+  workSetDetails,
+  workSets,
+} from './work-sets.js';

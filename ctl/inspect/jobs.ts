@@ -216,6 +216,14 @@ export async function findJob(
   return { job: undefined, gap };
 }
 
+/** Returns the ID of the job that a key belongs to, or undefined if there is none. `key` is relative to the queue's prefix. */
+export async function jobIdOfKey({ scope, name }: JobSource, key: string): Promise<string | undefined> {
+  const { prefix, ids, dead } = queueKeys(name);
+  if ([ids, dead].some((directory) => (prefix + key).startsWith(directory))) return key.split('/')[1] || undefined;
+  const entry = await readKey(scope, prefix + key);
+  return entry && tryDecodeJob(entry.value)?.id;
+}
+
 /** Returns the head of a group if it is a dead letter or waits for a retry. */
 export async function readRestingHead(source: JobSource, groupId: string): Promise<JobInfo | undefined> {
   const keys = queueKeys(source.name);

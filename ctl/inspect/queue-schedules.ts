@@ -9,7 +9,7 @@ import { Failure, usageError } from '../core/failure.js';
 import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { countUnder, queueOf, readKey, scan } from './jobs.js';
 import type { QueueInfo } from './queues.js';
-import type { Scope } from './recipes.js';
+import { readUnder, type Scope } from './recipes.js';
 
 export type QueueScheduleInfo = StoredSchedule['timing'] & {
   readonly id: string;
@@ -19,6 +19,8 @@ export type QueueScheduleInfo = StoredSchedule['timing'] & {
   /** Why the job that is due has not been added, as a code and as text. */
   readonly delay: ScheduleDelay | undefined;
   readonly reason: string | undefined;
+  /** The ID of a job that the schedule has added, if the queue has no consumer to run it. */
+  readonly pendingJob: string | undefined;
 };
 
 export interface QueueSchedulePage {
@@ -32,6 +34,8 @@ interface Found {
   readonly nextAt: number;
   readonly schedule: Omit<StoredSchedule, 'payload'>;
 }
+
+export const NO_CONSUMER_TEXT = 'the queue has no consumer, so the job waits until one starts';
 
 /** A consumer may need this long to add the jobs of many schedules that are due together. */
 const ADDING_MS = 10_000;
@@ -67,6 +71,10 @@ async function describe(
 ): Promise<QueueScheduleInfo> {
   const { timing, groupId } = schedule;
   const next = new Date(nextAt);
+  const { ids, dead } = queueKeys(name);
+  const start = scheduledJobStart(id);
+  const isUnattended = stats.consumers === 0 && stats.ready + stats.delayed + stats.active > 0;
+  const [pending] = isUnattended ? (await readUnder(scope, ids + start, { keysOnly: true, limit: 1 })).entries : [];
   const info = {
     id,
     ...timing,
@@ -74,11 +82,10 @@ async function describe(
     next: Number.isNaN(next.getTime()) ? undefined : next,
     delay: undefined,
     reason: undefined,
+    pendingJob: pending && start + pending.key.toString(),
   };
   const lateMs = Date.now() - nextAt;
   if (lateMs < 0) return info;
-  const { ids, dead } = queueKeys(name);
-  const start = scheduledJobStart(id);
   const [jobs, deadLetters, group] = await Promise.all([
     countUnder(scope, ids + start),
     stats.dead === 0 ? 0 : countUnder(scope, dead + start),

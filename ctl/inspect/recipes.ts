@@ -81,6 +81,17 @@ export async function listRecipe<Info>(
   return { rows: lists.flat(2), gap };
 }
 
+/** Splits a plain name, or a full name such as `orders/queue/mail` if no namespace is `selected`. */
+export function splitRecipeName(
+  selected: string,
+  { directory }: KeyLayout,
+  text: string,
+): Readonly<Record<'namespace' | 'name', string>> {
+  const full = selected === '' ? new RegExp(`^(.*)${directory}([^/]+)$`, 's').exec(text) : null;
+  const [, namespace = selected, name = text] = full ?? [];
+  return { namespace, name };
+}
+
 /** Reads the object with this plain or full name, and passes it to `use`. Throws Failure if there is none. */
 export function withRecipe<Info, Result>(
   cluster: ClusterAccess,
@@ -88,8 +99,7 @@ export function withRecipe<Info, Result>(
   text: string,
   use: (info: Info, scope: Scope) => Result | Promise<Result>,
 ): Promise<Result> {
-  const full = cluster.namespace === '' ? new RegExp(`^(.*)${recipe.directory}([^/]+)$`, 's').exec(text) : null;
-  const [, namespace = cluster.namespace, name = text] = full ?? [];
+  const { namespace, name } = splitRecipeName(cluster.namespace, recipe, text);
   if (!isName(name)) throw usageError(`${JSON.stringify(text)} is not a valid name of a ${recipe.noun}`);
   return withScope(cluster, namespace, async (scope) => {
     const info = await recipe.read(scope, name);

@@ -2,7 +2,8 @@
 import type { Client, PastRun, ScheduleInfo } from '@quorate/client';
 import { clientNameIn } from '#common/client-name.js';
 import { SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
-import { isScheduleName, scheduleOf } from '#common/recipes/schedule-keys.js';
+import { isScheduleName, ScheduleKeys, scheduleOf } from '#common/recipes/schedule-keys.js';
+import { formatDuration } from '../core/duration.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
 import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { oneLine } from '#common/control-characters.js';
@@ -28,15 +29,18 @@ export interface ScheduleList {
   readonly gap: string | undefined;
 }
 
-/** Selects `limit` of the schedules whose name contains `search`, after skipping the first `offset`. */
+/** Selects `limit` of the schedules that match, after skipping the first `offset`. */
 export interface SchedulePage {
-  readonly search: string;
+  /** `name` is the name in the list. `prefixes` are those of the schedule's full name and keys, without the namespace. */
+  readonly matches: (schedule: { name: string; namespace: string; prefixes: readonly string[] }) => boolean;
   readonly offset: number;
   readonly limit: number;
 }
 
 /** The most children that the Keyspace service returns in one response. */
 const PAGE_NAMES = 1_000;
+/** An idle instance claims a triggered run at once. This time also covers a leader election. */
+const CLAIM_MS = 4_000;
 const INTERVAL_UNITS = [
   ['h', 3_600_000],
   ['m', 60_000],
@@ -56,6 +60,19 @@ export function timingText({
   return `every ${every / ms}${unit}`;
 }
 
+/** Returns whether a triggered run waits because no instance runs its schedule. Idle instances have no key in the store. */
+export function isUnattended({ pendingRun, currentRun, lastRun }: ListedSchedule): boolean {
+  const isBusy = (currentRun ?? lastRun)?.state === 'running';
+  return pendingRun !== undefined && !isBusy && Date.now() - pendingRun.getTime() >= CLAIM_MS;
+}
+
+/** Describes the triggered run that no instance has claimed yet, if there is one. */
+export function pendingText(schedule: ListedSchedule): string | undefined {
+  if (schedule.pendingRun === undefined) return undefined;
+  const text = `pending for ${formatDuration(Math.max(0, Date.now() - schedule.pendingRun.getTime()))}`;
+  return isUnattended(schedule) ? `${text}: no instance is running` : text;
+}
+
 /** Lists the schedules of the selected namespace, or of every namespace if none is selected. */
 export async function listSchedules(
   cluster: ClusterAccess,
@@ -72,17 +89,18 @@ export async function listSchedules(
 /** Returns a part of the result of `listSchedules`. Of the schedules before that part, it reads only the names. */
 export async function readSchedulePage(
   cluster: ClusterAccess,
-  { search, offset, limit }: SchedulePage,
+  { matches, offset, limit }: SchedulePage,
 ): Promise<ScheduleList & { readonly more: boolean }> {
   const end = offset + limit;
-  let matches = 0;
+  let count = 0;
   const { schedules, gap } = await inNamespaces(cluster, 1, async (namespace, prefix) => {
-    if (matches > end) return [];
+    if (count > end) return [];
     const names: string[] = [];
     for await (const name of namesIn(cluster, namespace)) {
-      if (!(prefix + name).includes(search)) continue;
-      if ((matches += 1) > end) break;
-      if (matches > offset) names.push(name);
+      const prefixes = [`${SCHEDULE_LAYOUT.directory}${name}/`, ScheduleKeys.of(name).prefix];
+      if (!matches({ name: prefix + name, namespace, prefixes })) continue;
+      if ((count += 1) > end) break;
+      if (count > offset) names.push(name);
     }
     const infos = names.length === 0 ? [] : await schedulesIn(cluster, namespace, names);
     return pipeline(infos, LARGE_CALLS_MAX, async (info) => ({
@@ -91,7 +109,7 @@ export async function readSchedulePage(
       currentRun: await readCurrentRun(cluster, namespace, info.name),
     }));
   });
-  return { schedules, gap, more: matches > end };
+  return { schedules, gap, more: count > end };
 }
 
 /** Calls `list` for the selected namespace, or else for each one. `prefix` turns a name into the name to display. */

@@ -74,7 +74,8 @@ etcd's own API are found as well.`,
     args: 'LOCK',
     summary: 'forcibly release a lock',
     details: `The next waiter gets the lock immediately, or after the former holder's lock-delay. The former holder
-may keep running until it is notified, so check first what it is doing.`,
+may keep running until it is notified, so check first what it is doing. The holder of a multiLock loses all its
+names, which \`locks show\` lists.`,
     options: [
       { name: 'token', value: 'NUMBER', summary: 'fencing token of the holder, from `locks show`; required' },
       reason,

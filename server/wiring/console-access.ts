@@ -155,7 +155,7 @@ function connectionsIn(replies: readonly PromiseSettledResult<DelegateReply>[], 
 
 type StateReaders = Pick<
   ConsoleAccess,
-  'counts' | 'mayWrite' | 'mayRevoke' | 'searchLocks' | 'searchLeases' | 'locksOf' | 'lease' | 'sessions'
+  'counts' | 'mayRead' | 'mayWrite' | 'mayRevoke' | 'searchLocks' | 'searchLeases' | 'locksOf' | 'lease' | 'sessions'
 >;
 
 /** The functions that only read this member's state machine. */
@@ -181,6 +181,8 @@ function stateReaders({ node, clock, member: { recipes } }: ConsoleSources, call
         queues: recipes.count(layouts.QUEUE_LAYOUT.directory),
       };
     },
+    mayRead: ({ key, rangeEnd }) =>
+      may({ kind: 'watch', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd) }),
     mayWrite: ({ key, rangeEnd }) =>
       may({ kind: 'deleteRange', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), prevKv: false }),
     mayRevoke(id) {

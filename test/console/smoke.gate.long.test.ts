@@ -79,7 +79,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     const rows = () =>
       page
         .getByRole('row')
-        .filter({ hasText: /^t\d{3}/ })
+        .filter({ hasText: /^shop\/tenants\/t\d{3}/ })
         .allInnerTexts();
 
     await open(page, endpoint, 'work-sets');

@@ -245,15 +245,15 @@ it('quoratectl backup commands match their output snapshot', async () => {
 
 it('quoratectl cron commands match their output snapshots', async () => {
   await storeSchedules(client);
+  const measured = transcript(true);
+  await measured.all('cron ls');
+  await measured.matches('schedules-next');
   const text = transcript();
   await text.all('cron history report');
   await text.all('cron history nothing');
   await text.all('cron trigger report');
   await text.all('cron trigger nothing');
   await text.matches('schedules');
-  const measured = transcript(true);
-  await measured.all('cron ls');
-  await measured.matches('schedules-next');
   const removal = transcript();
   await removal.one('cron rm report');
   await removal.one('cron ls');

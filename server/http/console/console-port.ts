@@ -48,6 +48,7 @@ export interface ConsoleAccess {
   audit(action: string, target: string, outcome: string): void;
   /** Counts the objects of the screens with these names. Only the root role gets more than the members. */
   counts(): Readonly<Record<string, number>>;
+  mayRead(range: { readonly key: Buffer; readonly rangeEnd: Buffer }): boolean;
   mayWrite(range: { readonly key: Buffer; readonly rangeEnd: Buffer }): boolean;
   mayRevoke(lease: bigint): boolean;
   /** Returns up to `limit` names of readable locks that start with `prefix` and contain `part`. */
