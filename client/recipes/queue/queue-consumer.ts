@@ -206,7 +206,9 @@ export class QueueConsumer<Value> {
       this.#started.delete(started);
       attempt.assignment.forgetKey();
       this.#deferralsInARow = attempt.isDeferred ? this.#deferralsInARow + 1 : 0;
-      if (attempt.leavesSlotClosed && this.#slots.isLatest(arrival)) void worker.spawn(this.#reopen(arrival));
+      if (!this.#slots.isLatest(arrival)) return;
+      if (attempt.leavesSlotClosed) void worker.spawn(this.#reopen(arrival));
+      else if (!this.#uses(arrival.slot)) void worker.spawn(this.#close(arrival.slot));
     });
     const started = { arrival, attempt, ended };
     this.#started.add(started);
@@ -239,6 +241,12 @@ export class QueueConsumer<Value> {
     const { deps, signal } = this.#worker;
     if (this.#deferralsInARow > 0) await pause(deps.clock, backoffDelayMs(SLOT_PAUSE, this.#deferralsInARow), signal);
     if (this.#slots.isLatest(arrival) && !this.#slots.arrivals.has(arrival.slot)) this.#slots.open.delete(arrival.slot);
+    this.#changes.notify();
+  }
+
+  /** An acknowledgement that arrives after the withdrawal of its slot opens that slot again, in place of an ordinary one. */
+  async #close(slot: number): Promise<void> {
+    await this.#slots.withdraw([slot]);
     this.#changes.notify();
   }
 

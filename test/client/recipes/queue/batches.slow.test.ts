@@ -77,6 +77,22 @@ describe('a consumer of short jobs', () => {
     expect(cluster.now - slowSince).toBeLessThanOrEqual(100);
   });
 
+  it('returns to its ordinary slot if an acknowledgement frees an additional one after the hand-back', async () => {
+    const { cluster, client, other, sleep } = await withBacklog(LATE_JOB + 20);
+    const stop = new AbortController();
+    void queueOf(client).process(async (job) => {
+      if (job.value !== LATE_JOB) return;
+      const ack = job.ackOp();
+      void queueOf(other).process(() => undefined, { concurrency: 20, signal: stop.signal });
+      await sleep(500);
+      stop.abort();
+      await client.txn().then(ack).commit();
+    });
+    await cluster.advance(5_000);
+    const { entries } = await other.kv.list({ prefix: KEYS.idle });
+    expect(entries.map((kv) => kv.text().slice(-4))).toEqual(['0000']);
+  });
+
   it('hands back the jobs that have not started at a stop, in their order and without a count', async () => {
     const { cluster, client, other, queue, started } = await withBacklog(600);
     const attempts = new Set<number>();
