@@ -129,7 +129,7 @@ export interface Screen {
   readonly filters?: readonly Filter[];
   readonly actions?: readonly Action[];
   readonly blocks: readonly Block[];
-  /** How often the page reloads the screen. Default: 2,000. With 0, only after an action. */
+  /** How often the page reloads the screen. The default and the minimum are 2,000. */
   readonly refreshMs?: number;
 }
 
@@ -147,7 +147,7 @@ export interface Session {
   readonly now: number;
 }
 
-/** The response to `view/SCREEN`. A failed request has `error` instead of `screen`. */
+/** The response to `view/SCREEN`. A failed request has `error` instead of `screen`. `view` returns only `session`. */
 export interface ViewReply {
   readonly session?: Session;
   readonly screen?: Screen;
@@ -161,4 +161,6 @@ export interface ActionReply {
   readonly done?: string;
   readonly to?: Route | undefined;
   readonly error?: string;
+  /** After an edit conflict, the action that replaces the newer value. Its `content` is that value. */
+  readonly retry?: Action;
 }

@@ -15,7 +15,7 @@ import { overview } from './overview.js';
 import { type Target, withAllowedActions, withPermissionHint } from './permissions.js';
 import { QUEUE_SCHEDULE_ACTIONS } from './queue-schedules.js';
 import { queue, QUEUE_ACTIONS } from './queues.js';
-import { type Act, type Params, parseParams, Request, type View } from './request.js';
+import { type Act, EditConflict, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
 import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.js';
 import { workSet, workSets } from './work-sets.js';
@@ -81,6 +81,7 @@ export const view: ConsoleApi['view'] = async (name, params, access) => {
     now: Date.now(),
   });
   try {
+    if (name === '') return jsonReply(200, { session: session() });
     const screen = await perform(VIEWS.get(name), 'view', name, parseParams(params), access);
     return jsonReply(200, {
       session: session(),
@@ -111,7 +112,10 @@ export const act: ConsoleApi['act'] = async (name, body, access) => {
   } catch (error) {
     const { exit, message } = consoleFailure(error);
     audit(message);
-    return jsonReply(STATUSES[exit] ?? REJECTED, { error: message });
+    return jsonReply(STATUSES[exit] ?? REJECTED, {
+      error: message,
+      ...(error instanceof EditConflict && { retry: error.retry }),
+    });
   }
 };
 

@@ -21,17 +21,22 @@ import {
   compared,
   editable,
   edited,
+  type Encoding,
   ENCODINGS,
   indentedJson,
   invisibleParts,
   shown,
   VALUE_BYTES_MAX,
 } from './key-values.js';
-import { type Act, bytesOfId, encodeName, type Request, TIMEOUT_MS, type View } from './request.js';
+import { type Act, bytesOfId, EditConflict, encodeName, type Request, TIMEOUT_MS, type View } from './request.js';
 
 /** Fewer than other pages have, because each change is read with its whole value. */
 const HISTORY_ROWS = 20;
 const KEYS_REFRESH_MS = 5_000;
+/** Measuring scans every key with the prefix. */
+const SIZES_REFRESH_MS = 60_000;
+/** A history of large values is refreshed less often, so that it reads about 1 MB per second at most. */
+const HISTORY_BYTES_PER_MS = 1_000;
 const VIEW_FILTER: Filter = {
   name: 'view',
   label: 'Show',
@@ -51,8 +56,7 @@ export const keys: View = async (request) => {
     parents: dir.length === 0 ? [] : parentsOf(dir.subarray(0, -1), view),
     filters: [{ name: 'search', label: 'Key starts with', placeholder: 'config/' }, VIEW_FILTER],
     blocks: await (view === 'size' ? sizeBlocks : nameBlocks)(request, prefix, dir.length),
-    // Measuring scans every key with the prefix, so it runs only on request.
-    refreshMs: view === 'size' ? 0 : KEYS_REFRESH_MS,
+    refreshMs: view === 'size' ? SIZES_REFRESH_MS : KEYS_REFRESH_MS,
   };
 };
 
@@ -175,20 +179,37 @@ async function historyScreen(
   const isCut = Math.max(valueAt(place + 1).length, valueAt(place).length) > VALUE_BYTES_MAX;
   const title = `Change at revision ${selected}${isCut ? `, in the first ${formatSize(VALUE_BYTES_MAX)}` : ''}`;
   const diff: Block = { kind: 'diff', title, before, content };
-  // A page reads up to 21 whole values from disk, so it is not repeated.
-  return { blocks: selected === undefined ? [list] : [diff, list], refreshMs: 0 };
+  const bytes = all.reduce((sum, change) => sum + (change.entry?.value.length ?? 0), 0);
+  const refreshMs = Math.max(KEYS_REFRESH_MS, bytes / HISTORY_BYTES_PER_MS);
+  return { blocks: selected === undefined ? [list] : [diff, list], refreshMs };
 }
 
-function editAction({ key: name, value, modRevision }: Entry): Action {
-  const { content, encoding } = editable(value);
+function editAction(
+  { key: name, value, modRevision }: Pick<Entry, 'key' | 'value' | 'modRevision'>,
+  { content, encoding } = editable(value),
+): Action {
   return {
     name: 'edit-key',
     label: encoding === 'hex' ? 'Edit as hex' : 'Edit',
     args: { key: encodeName(name), revision: String(modRevision), encoding },
     question: `Change the value of ${formatBytes(name)}?`,
-    consequence: `The value is saved only if the key is still at revision ${modRevision}. It keeps its lease.`,
+    consequence:
+      modRevision === 0
+        ? 'The key was deleted. Saving creates it again, without a lease.'
+        : `The value is saved only if the key is still at revision ${modRevision}. It keeps its lease.`,
     content,
   };
+}
+
+/** Returns the action that replaces a key's current value with a text that the user has written in `encoding`. */
+async function retryAction(request: Request, encoding: Encoding): Promise<Action> {
+  const name = bytesOfId(request.required('key'));
+  const { entries } = await readRange(request.cluster.admin, singleKey(name));
+  const entry = entries[0] ?? { key: name, value: Buffer.alloc(0), modRevision: 0 };
+  const form = entries.length > 0 && entry.value.length <= VALUE_BYTES_MAX ? editable(entry.value) : undefined;
+  const isHex = encoding === 'hex';
+  const suitsText = form !== undefined && (form.encoding === 'hex') === isHex;
+  return editAction(entry, suitsText ? form : { content: shown(entry.value, isHex), encoding });
 }
 
 function deleteAction({ key: name, modRevision }: Entry): Action {
@@ -221,10 +242,16 @@ function restoreAction(
   };
 }
 
-export const editKey: Act = (request) => {
+export const editKey: Act = async (request) => {
   const { value } = request.params;
   if (value === undefined) throw usageError('the parameter value is missing');
-  return write(request, edited(value, request.oneOf('encoding', ENCODINGS)));
+  const encoding = request.oneOf('encoding', ENCODINGS);
+  try {
+    return await write(request, edited(value, encoding));
+  } catch (error) {
+    if (!(error instanceof Failure) || error.exit !== 'conditionFalse') throw error;
+    throw new EditConflict(error.message, await retryAction(request, encoding));
+  }
 };
 
 export const restoreKey: Act = async (request) => {

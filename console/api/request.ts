@@ -13,12 +13,22 @@ import type { Client, InProcessMember } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { type ClusterAccess, Failure, usageError, wholeNumber } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess } from '../../server/http/console/console-port.js';
-import type { Route, Screen } from '../protocol.js';
+import type { Action, Route, Screen } from '../protocol.js';
 import { formatSearch, parseSearch, SEARCH_FIELDS } from './search.js';
 
 export type View = (request: Request) => Promise<Screen>;
 /** Performs an action. Resolves with a sentence that confirms it, and with the screen to show if its own is gone. */
 export type Act = (request: Request) => Promise<{ readonly done: string; readonly to?: Route }>;
+
+/** The failure of an edit whose subject has changed. `retry` applies the edit to the newer state. */
+export class EditConflict extends Failure {
+  readonly retry: Action;
+
+  constructor(message: string, retry: Action) {
+    super('conditionFalse', message);
+    this.retry = retry;
+  }
+}
 
 export const TIMEOUT_MS = 5_000;
 /** The limits of one request, which runs inside the member: its duration, and the responses that it may read. */

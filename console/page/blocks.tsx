@@ -12,6 +12,8 @@ import { hrefOf } from './routes.js';
 const DIFF_EDITS_MAX = 500;
 /** The unchanged lines that are shown before and after a change. */
 const CONTEXT_LINES = 3;
+/** A table cell with more characters than this wraps before the other cells do. */
+const SHORT_CELL_LENGTH_MAX = 60;
 
 export function BlockView({ block }: { readonly block: Block }): JSX.Element {
   switch (block.kind) {
@@ -133,6 +135,11 @@ function isNumber(cell: Cell | undefined): boolean {
   return 'text' in cell && cell.tone !== undefined && /^[\d,]+$/.test(cell.text);
 }
 
+function isLong(cell: Cell): boolean {
+  const text = typeof cell === 'object' && cell !== null && 'text' in cell ? cell.text : cell;
+  return typeof text === 'string' && text.length > SHORT_CELL_LENGTH_MAX;
+}
+
 function TableView({ title, columns, rows, empty, pages }: Table): JSX.Element {
   const classes = columns.map((name, place) =>
     name === 'Actions' ? 'actions' : rows.some(({ cells }) => isNumber(cells[place])) ? 'number' : undefined,
@@ -160,7 +167,7 @@ function TableView({ title, columns, rows, empty, pages }: Table): JSX.Element {
             {rows.map(({ id, cells }) => (
               <tr key={id}>
                 {cells.map((cell, place) => (
-                  <td key={columns[place]} data-label={columns[place]} class={classes[place]}>
+                  <td key={columns[place]} data-label={columns[place]} class={isLong(cell) ? 'long' : classes[place]}>
                     <CellView cell={cell} />
                   </td>
                 ))}

@@ -4,10 +4,10 @@ import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact
 import type { Action, ActionReply, Filter, Route } from '../protocol.js';
 import { Diff, NoticeView } from './blocks.js';
 import { Page } from './cells.js';
+import { changeLogin } from './logins.js';
 import { NO_RESPONSE, post } from './requests.js';
-import { hrefOf } from './routes.js';
 
-function Failure({ error }: { readonly error: string | undefined }): JSX.Element {
+export function Failure({ error }: { readonly error: string | undefined }): JSX.Element {
   return (
     <div role="alert">{error !== undefined && <NoticeView tone="critical" title={sentence(error)} lines={[]} />}</div>
   );
@@ -17,12 +17,10 @@ export function sentence(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith('.') ? '' : '.');
 }
 
-export function Login({ hasDraft, onDone }: { readonly hasDraft: boolean; readonly onDone: () => void }): JSX.Element {
+export function Login({ hasDraft }: { readonly hasDraft: boolean }): JSX.Element {
   const [error, setError] = useState<string | undefined>(undefined);
   const submit = async (form: HTMLFormElement): Promise<void> => {
-    const { reply } = await post<ActionReply>('login', Object.fromEntries(new FormData(form)));
-    setError(reply.error);
-    if (reply.error === undefined) onDone();
+    setError(await changeLogin('login', Object.fromEntries(new FormData(form))));
   };
   return (
     <main class="login">
@@ -56,21 +54,23 @@ export function Login({ hasDraft, onDone }: { readonly hasDraft: boolean; readon
 export function Filters({
   filters,
   route,
+  go,
 }: {
   readonly filters: readonly Filter[];
   readonly route: Route;
+  readonly go: (to: Route) => void;
 }): JSX.Element {
   const form = useRef<HTMLFormElement>(null);
   const apply = (event: Event): void => {
     event.preventDefault();
-    const values = [...new FormData(form.current ?? undefined)].filter(([, value]) => value !== '') as [
-      string,
-      string,
-    ][];
+    // Spaces around typed text are dropped. Text from the route is exact, because a link may name a key with such spaces.
+    const values = ([...new FormData(form.current ?? undefined)] as [string, string][])
+      .map(([field, value]) => [field, value === route[field] ? value : value.trim()] as const)
+      .filter(([, value]) => value !== '');
     // The screen of one object keeps its subject.
     const { name, namespace } = route;
     const subject = name === undefined ? {} : { name, ...(namespace !== undefined && { namespace }) };
-    location.hash = hrefOf({ ...subject, ...Object.fromEntries(values), screen: route.screen });
+    go({ ...subject, ...Object.fromEntries(values), screen: route.screen });
   };
   // The fields follow the route, but a refresh of the screen must not overwrite what the user is typing.
   useLayoutEffect(() => {
@@ -110,17 +110,26 @@ export function Filters({
   );
 }
 
-interface ConfirmationProps {
+/** The contents of a dialog. */
+export interface Draft {
   readonly action: Action;
-  /** The user's input. The caller keeps it, so that it outlives the dialog when the login expires. */
+  /** The user's input. */
   readonly text: string;
-  readonly setText: (text: string) => void;
-  readonly onLoginExpired: () => void;
+  /** Whether `action.content` is a newer value than the one that the user began to edit. */
+  readonly hasConflict?: boolean;
+}
+
+interface ConfirmationProps {
+  /** The caller keeps the draft, so that it outlives the dialog when the login expires. */
+  readonly draft: Draft;
+  readonly onChange: (change: Partial<Draft>) => void;
+  readonly onFailure: () => void;
   /** Called when the dialog has closed, with the reply if the action was done. */
   readonly onClose: (reply: ActionReply | undefined) => void;
 }
 
-export function Confirmation({ action, text, setText, onLoginExpired, onClose }: ConfirmationProps): JSX.Element {
+export function Confirmation({ draft, onChange, onFailure, onClose }: ConfirmationProps): JSX.Element {
+  const { action, text } = draft;
   const { name, label, args, question, consequence, typed, content } = action;
   const { refusal } = useContext(Page);
   const dialog = useRef<HTMLDialogElement>(null);
@@ -131,20 +140,19 @@ export function Confirmation({ action, text, setText, onLoginExpired, onClose }:
   const submit = async (): Promise<void> => {
     if (!isReady) return;
     setProgress({ isBusy: true });
-    const { status, reply } = await post<ActionReply>(`action/${name}`, {
-      ...args,
-      ...(content !== undefined && { value: text }),
-    });
-    if (status === 401) onLoginExpired();
+    const body = content === undefined ? args : { ...args, value: text };
+    const { status, reply } = await post<ActionReply>(`action/${name}`, body);
+    // The route or the login has changed meanwhile.
+    if (!dialog.current?.isConnected) return;
     if (reply.error !== undefined) {
+      if ('retry' in reply && reply.retry !== undefined) onChange({ action: reply.retry, hasConflict: true });
+      onFailure();
       const doubt = status === NO_RESPONSE ? ', so the action may or may not have happened' : '';
       return setProgress({ isBusy: false, error: reply.error + doubt });
     }
     done.current = reply;
     dialog.current?.close();
   };
-  const onInput = (event: { readonly currentTarget: { readonly value: string } }): void =>
-    setText(event.currentTarget.value);
   return (
     <dialog
       ref={dialog}
@@ -162,19 +170,19 @@ export function Confirmation({ action, text, setText, onLoginExpired, onClose }:
         <h2 id="question">{question}</h2>
         <p>{consequence}</p>
         {refusal !== undefined && <NoticeView tone="warning" title={refusal} lines={[]} />}
-        {content !== undefined && (
-          <label>
-            New value
-            <textarea rows={8} value={text} onInput={onInput} spellcheck={false} />
-          </label>
-        )}
-        {content !== undefined && <Diff before={content} after={text} />}
+        {content !== undefined && <ValueEditor draft={draft} onChange={onChange} isBusy={isBusy} />}
         {typed !== undefined && (
           <label>
             <span>
               Type <code>{typed}</code> to confirm
             </span>
-            <input value={text} onInput={onInput} autocomplete="off" autocapitalize="none" spellcheck={false} />
+            <input
+              value={text}
+              onInput={({ currentTarget }) => onChange({ text: currentTarget.value })}
+              autocomplete="off"
+              autocapitalize="none"
+              spellcheck={false}
+            />
           </label>
         )}
         <Failure error={error} />
@@ -188,5 +196,34 @@ export function Confirmation({ action, text, setText, onLoginExpired, onClose }:
         </span>
       </form>
     </dialog>
+  );
+}
+
+function ValueEditor({
+  draft,
+  onChange,
+  isBusy,
+}: Pick<ConfirmationProps, 'draft' | 'onChange'> & { readonly isBusy: boolean }): JSX.Element {
+  const { content = '' } = draft.action;
+  return (
+    <>
+      {draft.hasConflict === true && (
+        <label>
+          Current value
+          <textarea rows={4} value={content} readOnly />
+        </label>
+      )}
+      <label>
+        New value
+        <textarea
+          rows={8}
+          value={draft.text}
+          readOnly={isBusy}
+          onInput={({ currentTarget }) => onChange({ text: currentTarget.value })}
+          spellcheck={false}
+        />
+      </label>
+      <Diff before={content} after={draft.text} />
+    </>
   );
 }

@@ -1,51 +1,94 @@
 /** The console's page: the navigation, the state of the connection, and the current screen. */
 import { type JSX, render } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Action, ActionReply, Filter, Route, Session } from '../protocol.js';
 import { BlockView, NoticeView } from './blocks.js';
 import { Buttons, Page, spanText, TextView, timeText, useNow } from './cells.js';
-import { Confirmation, Filters, Login, sentence } from './forms.js';
-import { post, useView, type ViewState } from './requests.js';
-import { hrefOf, installShortcuts, SECTIONS, useRoute } from './routes.js';
+import { Confirmation, type Draft, Failure, Filters, Login, sentence } from './forms.js';
+import { changeLogin, onLoginChange } from './logins.js';
+import { LOGIN_NEEDED, useView, type ViewState } from './requests.js';
+import { forgetRoute, hrefOf, installShortcuts, SECTIONS, useRoute } from './routes.js';
 
 const THEMES = ['system', 'light', 'dark'] as const;
 /** For a request that the member's origin check has refused. The page and the API have the same origin in the browser. */
 const PROXY_ADVICE =
   'A reverse proxy has probably replaced the Host header. Make it pass the header on, in nginx with ' +
-  '`proxy_set_header Host $http_host;`, or start the members with that flag.';
+  '`proxy_set_header Host $http_host;` and `proxy_set_header X-Forwarded-For $remote_addr;`, or start the members with that flag.';
 
-function Console(): JSX.Element {
+/**
+ * Shows the login form or the console. All state below `Console` belongs to one login, and ends with it. Only a draft
+ * outlives an expired login, for the same user on the same screen.
+ */
+function App(): JSX.Element {
   const route = useRoute();
-  const [state, reload] = useView(route);
-  const [action, setAction] = useState<Action | undefined>(undefined);
+  const { state, reload, reset } = useView(route);
+  const { session } = state;
+  const [kept, setKept] = useState<{ readonly draft: Draft; readonly place: string } | undefined>(undefined);
+  const place = JSON.stringify([session?.user, hrefOf(route)]);
+  const draft = kept?.place === place ? kept.draft : undefined;
+  useLayoutEffect(() => {
+    if (session !== undefined && draft === undefined) setKept(undefined);
+  }, [session, draft]);
+  useLayoutEffect(
+    () =>
+      onLoginChange((change) => {
+        if (change === 'login') return reset({});
+        setKept(undefined);
+        forgetRoute();
+        reset({ failure: { status: LOGIN_NEEDED } });
+      }),
+    [],
+  );
+  if (state.failure?.status === LOGIN_NEEDED) return <Login hasDraft={kept !== undefined} />;
+  const setDraft = (next: Draft | undefined): void => setKept(next && { draft: next, place });
+  return <Console key={session?.login} route={route} state={state} reload={reload} draft={draft} setDraft={setDraft} />;
+}
+
+interface ScreenProps {
+  readonly route: Route;
+  readonly state: ViewState;
+  readonly reload: () => void;
+}
+
+interface ConsoleProps extends ScreenProps {
+  readonly draft: Draft | undefined;
+  readonly setDraft: (draft: Draft | undefined) => void;
+}
+
+function Console({ route, state, reload, draft, setDraft }: ConsoleProps): JSX.Element {
   const [result, setResult] = useState<{ readonly text: string; readonly href: string } | undefined>(undefined);
-  const [draft, setDraft] = useState('');
-  if (state.failure?.status === 401) return <Login hasDraft={action !== undefined} onDone={reload} />;
+  const [logoutError, setLogoutError] = useState<string | undefined>(undefined);
+  useLayoutEffect(() => {
+    setResult((old) => (old?.href === hrefOf(route) ? old : undefined));
+    setLogoutError(undefined);
+  }, [route]);
   const { session, failure, aheadMs = 0 } = state;
   const noLeader = session?.hasLeader === false ? 'Actions need a leader.' : undefined;
   const refusal = failure === undefined ? noLeader : 'The data on this screen is out of date.';
-  const ask = (asked: Action): void => {
-    setAction(asked);
-    setDraft(asked.content ?? '');
+  const ask = (action: Action): void => setDraft({ action, text: action.content ?? '' });
+  const go = (to: Route): void => {
+    if (hrefOf(to) === hrefOf(route)) reload();
+    else location.hash = hrefOf(to);
   };
   const onClose = (reply: ActionReply | undefined): void => {
-    setAction(undefined);
+    setDraft(undefined);
     if (reply === undefined) return;
-    const href = hrefOf(reply.to ?? route);
-    setResult({ text: reply.done ?? '', href });
-    if (href === hrefOf(route)) reload();
-    else location.hash = href;
+    setResult({ text: reply.done ?? '', href: hrefOf(reply.to ?? route) });
+    go(reply.to ?? route);
   };
   return (
     <Page.Provider value={{ aheadMs, refusal, ask }}>
-      <Sidebar route={route} session={session} onLogout={reload} />
+      <Sidebar route={route} session={session} onLogout={() => void changeLogin('logout').then(setLogoutError)} />
       <main>
         <div role="status" class="banners">
+          {logoutError !== undefined && (
+            <Failure error={`the logout failed, so you are still logged in: ${logoutError}`} />
+          )}
           {result?.href === hrefOf(route) && <NoticeView tone="good" title={result.text} lines={[]} />}
-          {session?.hasLeader === false && failure === undefined && (
+          {(failure ?? state).session?.hasLeader === false && (
             <NoticeView
               tone="warning"
-              title={`${session.member} has no leader.`}
+              title={`${session?.member} has no leader.`}
               lines={["This page shows the member's own data, which may be stale. Actions are off."]}
             />
           )}
@@ -56,10 +99,16 @@ function Console(): JSX.Element {
           route={route}
           state={state.route?.screen === route.screen ? state : {}}
           reload={reload}
+          go={go}
         />
       </main>
-      {action !== undefined && (
-        <Confirmation action={action} text={draft} setText={setDraft} onLoginExpired={reload} onClose={onClose} />
+      {draft !== undefined && (
+        <Confirmation
+          draft={draft}
+          onChange={(change) => setDraft({ ...draft, ...change })}
+          onFailure={reload}
+          onClose={onClose}
+        />
       )}
     </Page.Provider>
   );
@@ -78,23 +127,18 @@ function Stale({ loadedAt = 0, failure }: ViewState): JSX.Element {
   );
 }
 
-function Content({
-  route,
-  state,
-  reload,
-}: {
-  readonly route: Route;
-  readonly state: ViewState;
-  readonly reload: () => void;
-}): JSX.Element {
+function Content({ route, state, reload, go }: ScreenProps & { readonly go: (to: Route) => void }): JSX.Element {
   const { screen, failure, session } = state;
   const heading = useRef<HTMLHeadingElement>(null);
   // The filters stay after a failed search, so that the user can correct it.
   const filters = useRef<readonly Filter[] | undefined>(undefined);
   if (screen !== undefined) filters.current = screen.filters;
   const title = screen?.title ?? sectionOf(route)?.label ?? 'Not found';
-  useEffect(() => {
+  useLayoutEffect(() => {
     document.title = `${title} - Quorate`;
+    return () => void (document.title = 'Quorate');
+  }, [title]);
+  useEffect(() => {
     // After a link has replaced the screen that contained it, the focus continues at the new heading.
     if (document.activeElement === document.body) heading.current?.focus({ preventScroll: true });
   }, [title, state.route]);
@@ -120,7 +164,7 @@ function Content({
         </div>
         <Buttons actions={screen?.actions ?? []} />
       </header>
-      {filters.current !== undefined && <Filters filters={filters.current} route={route} />}
+      {filters.current !== undefined && <Filters filters={filters.current} route={route} go={go} />}
       {screen?.blocks.map((block) => (
         <BlockView key={keyOf(block.kind === 'finding' ? block.id : block.kind)} block={block} />
       ))}
@@ -198,7 +242,7 @@ function Sidebar({
           Theme: {theme}
         </button>
         {session?.user !== undefined && (
-          <button type="button" onClick={() => void post('logout', {}).then(onLogout)}>
+          <button type="button" onClick={onLogout}>
             Log out {session.user}
           </button>
         )}
@@ -209,4 +253,4 @@ function Sidebar({
 
 installShortcuts();
 document.body.replaceChildren();
-render(<Console />, document.body);
+render(<App />, document.body);

@@ -1,5 +1,5 @@
 /** Keeps the current screen and its filters in the URL, so that every state of the console has a link. */
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Route } from '../protocol.js';
 
 /** The entries of the navigation: the screen, its label, the key that opens it after `g`, and the screen of its details. */
@@ -29,13 +29,53 @@ function currentRoute(): Route {
   return { ...Object.fromEntries(new URLSearchParams(query)), screen };
 }
 
+/** The state of an entry in the tab's history: the user who opened it, and its URL fragment. */
+interface Visit {
+  readonly user: string;
+  readonly hash: string;
+}
+
+const HOME = hrefOf({ screen: 'overview' });
+/** Undefined until the member has responded. `user` is undefined on the login form, and without authentication. */
+let viewer: { readonly user: string | undefined } | undefined;
+
+/**
+ * A URL names keys and filters, so an entry of the history shows its URL only to the user who opened it. A link that
+ * was opened on the login form belongs to the next user.
+ */
+function guardUrl(): void {
+  if (viewer === undefined) return;
+  const { user } = viewer;
+  const visit = history.state as Visit | null;
+  const hash = visit === null ? location.hash : visit.user === user ? visit.hash : HOME;
+  const isClaimed = user !== undefined && visit?.user !== user;
+  if (isClaimed || hash !== location.hash) history.replaceState(isClaimed ? { user, hash } : visit, '', hash || '#');
+}
+
+/** Sets the user who sees the page. Returns whether that has changed the route. */
+export function setViewer(user: string | undefined): boolean {
+  const before = location.hash;
+  viewer = { user };
+  guardUrl();
+  if (location.hash !== before) dispatchEvent(new Event('hashchange'));
+  return location.hash !== before;
+}
+
+/** Replaces the route after a logout, so that no later login returns to it. */
+export function forgetRoute(): void {
+  viewer = { user: undefined };
+  history.replaceState(null, '', HOME);
+  dispatchEvent(new Event('hashchange'));
+}
+
 export function useRoute(): Route {
   const [route, setRoute] = useState(currentRoute);
-  useEffect(() => {
-    const update = (): void => setRoute(currentRoute());
+  useLayoutEffect(() => {
+    const update = (): void => {
+      guardUrl();
+      setRoute(currentRoute());
+    };
     addEventListener('hashchange', update);
-    // The URL may have changed between the first render and this effect.
-    if (hrefOf(currentRoute()) !== hrefOf(route)) update();
     return () => removeEventListener('hashchange', update);
   }, []);
   return route;

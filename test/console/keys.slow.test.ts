@@ -1,7 +1,7 @@
 /** The screens of keys, through the console's API. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
-import type { Block, Route, Screen, Text, ViewReply } from '../../console/protocol.js';
+import type { ActionReply, Block, Route, Screen, Text, ViewReply } from '../../console/protocol.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';
 import { requirePeer } from '../harness/etcd.js';
 import { ANY_PORTS } from '../harness/ports.js';
@@ -38,11 +38,11 @@ describe.runIf(requirePeer('quorate'))('the Keys screen', () => {
     await server.stop();
   });
 
-  it('leads from the size of the store to the key with the largest history, and does not repeat the scan', async () => {
+  it('leads from the size of the store to the key with the largest history, and scans once a minute', async () => {
     for (let count = 0; count < 60; count += 1) await client.kv.put(`many/${count}`, 'v');
     for (let count = 0; count < 3; count += 1) await client.kv.put('reports/daily', 'v'.repeat(10_000));
     const store = await open({ screen: 'keys', view: 'size' });
-    expect([names(store).map(({ text }) => text), store.refreshMs]).toEqual([['reports/', 'many/'], 0]);
+    expect([names(store).map(({ text }) => text), store.refreshMs]).toEqual([['reports/', 'many/'], 60_000]);
     expect(blockOf(store, 'table')?.rows[0]?.cells.slice(1)).toEqual(['29.5 KiB', '90%', '9.8 KiB', 1, '19.7 KiB', 2]);
     expect(names(await follow(store))[0]?.to).toEqual({ screen: 'key', key: 'reports/daily', tab: 'history' });
     expect(names(await open({ screen: 'keys', view: 'size', search: 'many/' })).at(-1)).toBe('All others');
@@ -89,6 +89,22 @@ describe.runIf(requirePeer('quorate'))('the Keys screen', () => {
       value: content.replace(/^61|a/, (old) => (old === 'a' ? 'c' : '63')),
     });
     expect(Buffer.from((await client.kv.get('text'))?.value ?? [])).toEqual(Buffer.from(value.replace('a', 'c')));
+  });
+
+  it.each([
+    ['text', 'old', 'new\r\n', 'new\n', 'a\nb', 'a\r\nb'],
+    ['text over a binary value', 'old', '\x00', '\\x00', 'mine', 'mine'],
+    ['hex over a text', '\x00', 'new', '6e 65 77', '01', '\x01'],
+    ['text over a deleted key', 'old', undefined, '', 'mine', 'mine'],
+  ])('offers to save %s again after a conflict', async (_, old, newer, content, value, saved) => {
+    await client.kv.put('contested', old);
+    const [edit] = (await open({ screen: 'key', key: 'contested' })).actions ?? [];
+    await (newer === undefined ? client.kv.delete('contested') : client.kv.put('contested', newer));
+    const { retry } = (await (await call('action/edit-key', { ...edit?.args, value })).json()) as ActionReply;
+    expect(retry?.content).toBe(content);
+    expect((await client.kv.get('contested'))?.text()).toBe(newer);
+    await call('action/edit-key', { ...retry?.args, value });
+    expect((await client.kv.get('contested'))?.text()).toBe(saved);
   });
 
   it('shows a change of the line endings in the history', async () => {
