@@ -1,6 +1,7 @@
 /** Drives the web console in Chromium. */
 import { execFileSync } from 'node:child_process';
 import { type Browser, chromium, type Page } from 'playwright-core';
+import { createAdmin } from '../../client/index.js';
 import type { Demo } from './demo.js';
 
 export const LISTS = [
@@ -35,13 +36,36 @@ export function launch(): Promise<Browser> {
   return chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-gpu'] });
 }
 
-/** Opens a screen, and waits until its response is shown. The first call loads the page. */
+/** Opens a screen, and waits until its response is shown. The first call loads the page. `endpoint` may have a scheme. */
 export async function open(page: Page, endpoint: string, ...[screen, params = {}]: Address): Promise<void> {
   const isWanted = (url: string, body: string | null) =>
     url.endsWith(`/view/${screen}`) && body === JSON.stringify(params);
   const response = page.waitForResponse((one) => isWanted(one.url(), one.request().postData()));
-  const url = `http://${endpoint}/console/#/${screen}?${new URLSearchParams(params).toString()}`;
+  const origin = endpoint.includes('://') ? endpoint : `http://${endpoint}`;
+  const url = `${origin}/console/#/${screen}?${new URLSearchParams(params).toString()}`;
   await (page.url() === url ? page.reload() : page.goto(url));
   await response;
   await page.locator('.screen[aria-busy=false], .login').waitFor();
+}
+
+export const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+
+/** Enables authentication for `root`, and for `reader`, who may read `config/`. Both have the password `secret`. */
+export async function enableLogins(endpoints: readonly string[]): Promise<void> {
+  const admin = createAdmin(endpoints);
+  for (const name of ['root', 'reader']) {
+    await admin.users.add(name, 'secret');
+    await admin.roles.add(name);
+    await admin.users.grantRole(name, name);
+  }
+  await admin.roles.grantPermission('reader', 'read', { prefix: 'config/' });
+  await admin.auth.enable();
+  admin.close();
+}
+
+export async function logIn(page: Page, user: string): Promise<void> {
+  await page.getByLabel('User').fill(user);
+  await page.getByLabel('Password').fill('secret');
+  await button(page, 'Log in').click();
+  await button(page, `Log out ${user}`).waitFor();
 }

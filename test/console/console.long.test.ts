@@ -10,7 +10,7 @@ import { createAdmin } from '../../client/index.js';
 import { fill } from '../harness/fill.js';
 import { Cluster, type ClusterMember } from '../harness/cluster.js';
 import { requirePeer } from '../harness/etcd.js';
-import { type Address, allScreens, launch, LISTS, open } from './browser.js';
+import { type Address, allScreens, enableLogins, launch, LISTS, open } from './browser.js';
 import { type Demo, startDemo } from './demo.js';
 
 const HOSTILE = '<img src=x onerror=alert(1)>"\'&%41\x1b[2J\u202e\n';
@@ -342,14 +342,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
   it('logs a user in and out, and shows only what that user may read', async () => {
     // The next refresh of this screen opens the login form.
     await visit('members');
-    const admin = createAdmin(endpoints());
-    for (const name of ['root', 'reader']) {
-      await admin.users.add(name, 'secret');
-      await admin.roles.add(name);
-      await admin.users.grantRole(name, name);
-    }
-    await admin.roles.grantPermission('reader', 'read', { prefix: 'config/' });
-    await admin.auth.enable();
+    await enableLogins(endpoints());
     const logIn = async (user: string, password: string) => {
       await tabTo(page.getByLabel('User'));
       await page.keyboard.type(user);
@@ -386,7 +379,6 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await press(button('Save'));
     await page.locator('pre.value:not(.diff)', { hasText: 'my draft' }).waitFor();
     expectStatus(/40[13]/);
-    admin.close();
     const root = createAdmin(endpoints(), { auth: { user: 'root', password: 'secret' } });
     await root.auth.disable();
     root.close();

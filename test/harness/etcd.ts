@@ -50,6 +50,8 @@ export const kubernetesFolder = join(cacheFolder, 'kubernetes-1.34');
 export const actionlint = join(cacheFolder, 'actionlint-1.7/actionlint');
 /** The program that `scripts/conda-tool.sh coredns` installs. */
 export const coredns = join(cacheFolder, 'coredns-1.8/coredns');
+/** The program that `scripts/conda-tool.sh nginx` installs. */
+export const nginx = join(cacheFolder, 'nginx-1.30/nginx');
 
 /** The command that starts each release of etcd. */
 export const etcdCommands = { etcd: join(newerEtcdFolder, 'etcd'), 'etcd 3.4': 'etcd' } as const;
@@ -64,6 +66,7 @@ const SOURCES = {
   'etcd 3.5': 'scripts/newer-etcd.sh',
   etcdctl: 'Debian: etcd-client',
   'kube-apiserver': 'scripts/conda-tool.sh kube-apiserver',
+  nginx: 'scripts/conda-tool.sh nginx',
   promtool: 'Debian: prometheus',
   quorate: 'npm run prepare',
   strace: 'Debian: strace',
@@ -86,6 +89,7 @@ function isInstalled(name: Needed): boolean {
   if (name === 'etcd' || name === 'etcd 3.5') return isExecutable(etcdCommands.etcd);
   if (name === 'actionlint') return isExecutable(actionlint);
   if (name === 'coredns') return isExecutable(coredns);
+  if (name === 'nginx') return isExecutable(nginx);
   if (name === 'kube-apiserver') return isExecutable(join(kubernetesFolder, name));
   const command = name === 'etcd 3.4' ? etcdCommands[name] : name;
   return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, command)));
