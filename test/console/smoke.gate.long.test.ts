@@ -85,7 +85,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await open(page, endpoint, 'work-sets');
     await page.getByRole('link', { name: 'shop/work-sets/connectors' }).click();
     await expect.poll(rows).toHaveLength(50);
-    expect((await rows())[0]).toMatch(/t217\s+failing\s+hub-1\s+\d+\s+no route/);
+    expect((await rows())[0]).toMatch(/t217\s+failing\s+hub-1\s+\d+\s+-\s+no route/);
     await page.getByRole('link', { name: 'Next page' }).click();
     await expect.poll(async () => (await rows())[0]).toMatch(/t149\s+running\s+hub-1/);
     await page.getByLabel('Search').fill('T21');
