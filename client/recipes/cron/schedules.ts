@@ -125,7 +125,7 @@ export class Schedules {
     const infos: ScheduleInfo[] = [];
     for (const name of names) {
       const { entries } = await this.#deps.kv.list({ prefix: ScheduleKeys.of(name).prefix }, left());
-      infos.push(...summariesOf(entries));
+      for (const info of summariesOf(entries)) infos.push(info);
     }
     return infos;
   }
@@ -265,7 +265,7 @@ export class Schedules {
           return this.list({ ...left(), names: [...names].filter(isScheduleName) });
         },
       );
-      infos.push(...found);
+      for (const info of found) infos.push(info);
       start = end;
     }
   }
