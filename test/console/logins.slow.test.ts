@@ -1,12 +1,19 @@
 /** Tests what the console's API shows and accepts: logouts, other users' leases and killed clients. */
 import { once } from 'node:events';
 import { connect as connectTcp, createServer, type AddressInfo, type Socket } from 'node:net';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Client as GrpcClient, credentials, Metadata, status } from '@grpc/grpc-js';
+import { RangeRequest } from '@quorate/proto/etcd/kv.js';
+import { WatchCreateRequest, WatchRequest } from '@quorate/proto/etcd/watch.js';
+import { ClientFrame, Open } from '@quorate/proto/quorate/v1/session.js';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import type { Table, ViewReply } from '../../console/protocol.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';
 import { requirePeer } from '../harness/etcd.js';
 import { ANY_PORTS } from '../harness/ports.js';
+import { RawClient } from '../harness/raw-client.js';
+
+const passBytes = (bytes: Buffer): Buffer => bytes;
 
 describe.runIf(requirePeer('quorate'))('the web console with authentication', () => {
   let server: RunningServer;
@@ -74,6 +81,44 @@ describe.runIf(requirePeer('quorate'))('the web console with authentication', ()
     expect([...(await statuses(one)), ...(await statuses(other))]).toEqual([401, 401, 200, 200]);
     const next = await logIn('root', other);
     expect([...(await statuses(other)), ...(await statuses(next))]).toEqual([401, 401, 200, 200]);
+  });
+
+  it("ends the gRPC streams of a token at its logout and refuses its calls, but keeps the user's other streams", async () => {
+    const { host } = new URL(url);
+    const [raw, grpc] = [new RawClient(host), new GrpcClient(host, credentials.createInsecure())];
+    onTestFinished(() => {
+      raw.close();
+      grpc.close();
+    });
+    const tokenOf = (cookie: string) => cookie.split('=')[1] ?? '';
+    const opened = async (cookie: string, path: string, request: Uint8Array) => {
+      const metadata = new Metadata();
+      metadata.set('token', tokenOf(cookie));
+      const stream = grpc.makeBidiStreamRequest(path, passBytes, passBytes, metadata);
+      onTestFinished(() => stream.cancel());
+      const seen: { responses: number; code?: status } = { responses: 0 };
+      stream.on('data', () => (seen.responses += 1)).on('error', () => undefined);
+      stream.on('status', ({ code }) => (seen.code = code)).write(Buffer.from(request));
+      await once(stream, 'data');
+      return seen;
+    };
+    const key = Buffer.from('watched');
+    const create = { $case: 'createRequest', value: WatchCreateRequest.create({ key }) } as const;
+    const watch = (cookie: string) =>
+      opened(cookie, '/etcdserverpb.Watch/Watch', WatchRequest.encode({ requestUnion: create }).finish());
+    const open = ClientFrame.encode({ frame: { $case: 'open', value: Open.create({ protocolVersion: 1 }) } }).finish();
+    const range = RangeRequest.encode(RangeRequest.create({ key })).finish();
+    const [one, other] = [await logIn('root'), await logIn('root')];
+    const read = () => raw.call('/etcdserverpb.KV/Range', range, 5_000, tokenOf(one));
+    const [ended, kept] = [await watch(one), await watch(other)];
+    const session = await opened(one, '/quorate.v1.Session/Exchange', open);
+    expect(await read()).toMatchObject({ ok: true });
+    await call('logout', {}, one);
+    await root.kv.put('watched', 'v');
+    expect(await read()).toMatchObject({ code: status.UNAUTHENTICATED, text: 'etcdserver: invalid auth token' });
+    await expect.poll(() => kept).toEqual({ responses: 2 });
+    await expect.poll(() => ended).toEqual({ responses: 1, code: status.UNAUTHENTICATED });
+    await expect.poll(() => session.code).toBe(status.UNAUTHENTICATED);
   });
 
   it("lists only a restricted user's own leases, offers no revocation of root's, and admits to hidden locks", async () => {

@@ -115,13 +115,21 @@ export class NodeAuthMember {
     this.#requests.assertAllowed(action, options);
   }
 
-  /** Calls `end` once if the caller's login becomes invalid. Returns a function that unsubscribes. */
-  onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void {
-    const stop = this.#node.stateListeners.onAuth(() => {
+  /** Calls `end` once if the caller's login becomes invalid, or at the logout of `token`. Returns a function that unsubscribes. */
+  onCallerRevoked(caller: Caller, end: (error: QuorateError) => void, token = ''): () => void {
+    const stop = (): void => {
+      stopAuth();
+      stopLogout?.();
+    };
+    const stopAuth = this.#node.stateListeners.onAuth(() => {
       const refusal = this.#node.machine.authorize(caller, ANY_USER);
       if (refusal === undefined) return;
       stop();
       end(outcomeToError(refusal));
+    });
+    const stopLogout = this.#tokens.onLogout?.(token, this.#node.machine.auth, () => {
+      stop();
+      end(new QuorateError('INVALID_AUTH_TOKEN'));
     });
     return stop;
   }

@@ -62,15 +62,21 @@ export class ConsoleTokens implements TokenScheme {
     return caller;
   }
 
+  onLogout(token: string, auth: AuthView, listener: () => void): (() => void) | undefined {
+    const claims = token.startsWith(PREFIX) ? this.#verify(token, auth) : undefined;
+    return claims && this.logins.onRevoked(claims.id, listener);
+  }
+
   /** Returns the token of a new console login. Throws TOO_MANY_REQUESTS at the limits of console-logins.ts. */
-  logIn(caller: Caller, { settings }: AuthView, timeMs: number): string {
+  logIn(caller: Caller, auth: AuthView, timeMs: number): string {
     const { secrets, clock, ttlMs } = this.#deps;
-    this.logins.assertRoom(caller, timeMs);
+    this.#assertRoom(caller, auth, timeMs);
     const nonce = secrets.sign(secrets.newKey(), '').slice(0, NONCE_LENGTH);
     const id = [caller, timeMs, Math.floor(clock.wallTime()), nonce].join('.');
-    const signed = `${id}.${secrets.sign(settings.tokenKey, id)}`;
+    const signed = `${id}.${secrets.sign(auth.settings.tokenKey, id)}`;
     const token = PREFIX + (this.scheme.envelope?.seal(signed) ?? signed);
     this.logins.add({ id, caller, expiresAt: timeMs + ttlMs, isRevoked: false });
+    this.logins.prune(timeMs);
     return token;
   }
 
@@ -80,14 +86,20 @@ export class ConsoleTokens implements TokenScheme {
    */
   logOut(token: string, auth: AuthView, timeMs: number): boolean {
     const claims = token.startsWith(PREFIX) ? this.#verify(token, auth) : undefined;
-    if (claims === undefined) return false;
+    // Before the first `auth enable`, the signing key is empty, so a signature proves nothing.
+    if (claims === undefined || !auth.isEnabled) return false;
     const { id, caller } = claims;
     const known = this.logins.get(id);
     if (known?.isRevoked === true) return false;
-    if (known === undefined) this.logins.assertRoom(caller, timeMs);
+    if (known === undefined) this.#assertRoom(caller, auth, timeMs);
     const expiresAt = Math.max(timeMs, claims.timeMs) + Math.max(this.#deps.ttlMs, UNRECORDED_MS);
     this.logins.add({ id, caller, expiresAt, isRevoked: true });
     return true;
+  }
+
+  #assertRoom(caller: Caller, auth: AuthView, timeMs: number): void {
+    const user = auth.userOf(caller);
+    this.logins.assertRoom(caller, user !== undefined && auth.rightsOf(user).isRoot, timeMs);
   }
 
   /** Returns undefined if the login is revoked, or may have been. */

@@ -79,7 +79,7 @@ export class TokenSharing extends PeriodicTask {
 
   protected check(): void {
     const { node, logins } = this.#deps;
-    logins.dropExpired(node.machine.sessions.timeMs);
+    logins.prune(node.machine.sessions.timeMs);
     void this.share();
   }
 

@@ -21,6 +21,8 @@ export interface TokenScheme {
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
   /** Returns the token's user, or undefined if the token is invalid or expired. May throw AUTH_OLD_REVISION. */
   loginOf(token: string, auth: AuthView, timeMs: number, isCurrent?: () => boolean): Caller | undefined;
+  /** Calls `listener` at the token's logout. Returns a function that unsubscribes, or undefined if it has no logout. */
+  onLogout?(token: string, auth: AuthView, listener: () => void): (() => void) | undefined;
 }
 
 export interface TokensDeps {

@@ -64,7 +64,7 @@ export class StreamGuard {
       // End the stream unless the user is valid. The check is asynchronous: before it denies access, the member catches
       // up with the leader, because its own auth state may be stale.
       this.#deps.auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
-      return this.#deps.auth.onCallerRevoked(caller, end);
+      return this.#deps.auth.onCallerRevoked(caller, end, call.credentials.token);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       end(error);

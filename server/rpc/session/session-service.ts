@@ -45,7 +45,7 @@ export function serveSessions(
       exchange.close();
       stream.end(wireStatusOf(error));
     };
-    const unsubscribe = auth.onCallerRevoked(caller, end);
+    const unsubscribe = auth.onCallerRevoked(caller, end, stream.credentials.token);
     // Streams that never log in must not use up the member's heartbeats.
     if (stream.credentials.wantsHeartbeats === true) auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
     return {

@@ -57,7 +57,7 @@ async function started(scheme: TokenScheme = new Tokens({ secrets, ttlMs })) {
   const [first, second, third] = [start(1n), start(2n), start(3n)];
   const accepted = (token: string) => [first, second, third].map(({ accepts }) => accepts(token));
   await clock.advance(1);
-  return { clock, auth, sessions, links, start, first, second, third, accepted };
+  return { cluster, leader, clock, auth, sessions, links, start, first, second, third, accepted };
 }
 
 it('a login works on every member at once, and its logout ends no other login of the user', async () => {
@@ -142,9 +142,9 @@ it("a flood of logins and logouts revives no token, ends no login, and blocks on
   const { clock, auth, sessions, first, accepted } = await started();
   const [kept, ended] = [first.logIn(), first.logIn()];
   await first.logOut(ended);
-  for (let count = 2; count < CONSOLE_LOGINS_PER_USER_MAX; count += 1)
+  for (let count = 1; count < CONSOLE_LOGINS_PER_USER_MAX; count += 1)
     first.tokens.logOut(first.logIn(), auth, sessions.timeMs);
-  expect(() => first.logIn()).toThrow('the user has 1000 recent console logins');
+  expect(() => first.logIn()).toThrow('the user has 1000 recent console logouts');
   await first.sharing.share();
   expect([...accepted(ended), ...accepted(kept)]).toEqual([false, false, false, true, true, true]);
   expect(first.accepts(first.logIn(BOB))).toBe(true);
@@ -154,15 +154,89 @@ it("a flood of logins and logouts revives no token, ends no login, and blocks on
   expect(first.accepts(first.logIn())).toBe(true);
 });
 
-it('the logins of all users are limited, and only expired revocations make room', async () => {
-  const { sessions, first } = await started();
+it('the logouts of all users are limited, never block root, and make room only when they expire', async () => {
+  const { auth, sessions, first } = await started();
   const { logins } = first.tokens;
   const revoked = (caller: number) => ({ id: `${caller}`, caller, expiresAt: sessions.timeMs, isRevoked: true });
   logins.merge(Array.from({ length: CONSOLE_LOGINS_MAX + 5 }, (_, caller) => revoked(caller)));
-  expect(() => first.logIn()).toThrow('the cluster has 8000 recent console logins');
+  expect(() => first.logIn()).toThrow('the cluster has 8000 recent console logouts');
   expect(logins.all()).toHaveLength(CONSOLE_LOGINS_MAX + 5);
-  logins.assertRoom(ALICE, sessions.timeMs + ttlMs);
+  expect(first.accepts(first.logIn(auth.user('root')?.login))).toBe(true);
+  first.tokens.logIn(ALICE, auth, sessions.timeMs + ttlMs);
+  expect(logins.all().filter(({ isRevoked }) => isRevoked)).toHaveLength(CONSOLE_LOGINS_MAX);
+});
+
+it('a script that never logs out blocks no login of its user, and ends neither a login in use nor a logout', async () => {
+  const { clock, first, third, accepted } = await started();
+  const [used, ended, oldest] = [first.logIn(), first.logIn(), first.logIn()];
+  await first.logOut(ended);
+  for (let count = 2; count < CONSOLE_LOGINS_PER_USER_MAX; count += 1) first.logIn();
+  await clock.advance(35_000);
+  expect(first.accepts(used)).toBe(true);
+  const newest = first.logIn();
+  await clock.advance(15_000);
+  expect([used, newest].flatMap(accepted)).not.toContain(false);
+  expect([ended, oldest].flatMap(accepted)).not.toContain(true);
+  expect(third.tokens.logins.all()).toHaveLength(CONSOLE_LOGINS_PER_USER_MAX + 1);
+});
+
+it('at the limit of the cluster, only the users with the most logins lose one', async () => {
+  const { clock, sessions, first } = await started();
+  const { logins } = first.tokens;
+  const idle = first.logIn();
+  await clock.advance(35_000);
+  const expiresAt = sessions.timeMs + ttlMs;
+  const ofScript = (place: number) => ({ id: `${place}`, caller: 100 + (place % 10), expiresAt, isRevoked: false });
+  logins.merge(Array.from({ length: CONSOLE_LOGINS_MAX }, (_, place) => ofScript(place)));
+  const token = first.logIn(BOB);
+  await clock.advance(5_000);
   expect(logins.all()).toHaveLength(CONSOLE_LOGINS_MAX);
+  expect([idle, token].map(first.accepts)).toEqual([true, true]);
+});
+
+it('a logout on any member notifies the subscribers of that login once', async () => {
+  const { clock, auth, first, third } = await started();
+  const [one, other] = [first.logIn(), first.logIn()];
+  const calls: string[] = [];
+  third.tokens.onLogout(one, auth, () => calls.push('one'));
+  third.tokens.onLogout(one, auth, () => calls.push('unsubscribed'))?.();
+  third.tokens.onLogout(other, auth, () => calls.push('other'));
+  await first.logOut(one);
+  expect(calls).toEqual(['one']);
+  await clock.advance(15_000);
+  expect(calls).toEqual(['one']);
+});
+
+it("a peer's message from before the logout revives nothing", async () => {
+  const { sessions, first, third, accepted } = await started();
+  const token = first.logIn();
+  const consoleLogins = first.tokens.logins.all().map((one) => ({ ...one, expiresAt: sessions.timeMs + 2 * ttlMs }));
+  await first.logOut(token);
+  third.sharing.receive({ tokenExtensions: [], consoleLogins, allExtensions: false });
+  await third.sharing.share();
+  expect(accepted(token)).toEqual([false, false, false]);
+});
+
+it('without authentication no logout is recorded, and enabling it again revives no token', async () => {
+  const { cluster, leader, auth, first, accepted } = await started();
+  const [one, other] = [first.logIn(), first.logIn()];
+  await first.logOut(one);
+  await cluster.run(leader.auth.change({ kind: 'disable' }, { caller: auth.user('root')?.login ?? 0 }));
+  expect(first.logOut(other)).toBe(false);
+  await cluster.run(leader.auth.change({ kind: 'enable', tokenKey: secrets.newKey() }));
+  expect([one, other].flatMap(accepted)).not.toContain(true);
+});
+
+it('a login lasts while the cluster has no leader, and its logout still reaches the other members', async () => {
+  const { cluster, leader, clock, first, accepted } = await started();
+  for (const id of IDS) if (id !== leader.node.id) cluster.crash(id);
+  await clock.advance(30_000);
+  expect(leader.node.leader).toBe(0n);
+  const token = first.logIn();
+  await clock.advance(2 * ttlMs);
+  expect(accepted(token)).toEqual([true, true, true]);
+  await first.logOut(token);
+  expect(accepted(token)).toEqual([false, false, false]);
 });
 
 it('a changed token is neither accepted nor recorded', async () => {
