@@ -1,6 +1,6 @@
 /**
  * Decides which connection a stream tries next, and when the client dials. `ConnectionManager` reports the events and
- * performs the steps. docs/adr/0048-one-connection-manager.md gives the reasons.
+ * performs the steps. contributing/adr/0048-one-connection-manager.md gives the reasons.
  *
  * The usual delays rest on guesses about why a connection is silent. One invariant limits the cost of a wrong guess:
  * before the deadline of a lease, a call or `connect`, the client tries a fresh connection (`#deadline`).

@@ -1,4 +1,4 @@
-/** The reasons for the steps of the connection policy. docs/adr/0048-one-connection-manager.md has the delays. */
+/** The reasons for the steps of the connection policy. contributing/adr/0048-one-connection-manager.md has the delays. */
 
 /** Why a client opens a connection. */
 export type DialReason =

@@ -3,7 +3,7 @@
  *
  * Its only evidence of an overload is the client's own backlog. A slower link, a stall, an outage or a burst raises the
  * backlog in one step. Only a load above the capacity raises it again and again while responses arrive.
- * See docs/adr/0047-load-shedding.md.
+ * See contributing/adr/0047-load-shedding.md.
  */
 
 /** A sample covers at least this time and this many responses. In the rates, older samples fade by `decay`. */

@@ -1,6 +1,6 @@
 /**
  * The watchdog starts a command that runs under a lock, and terminates it at the deadlines that the lock holder sends.
- * It is a separate process, so the deadlines hold even if the holder is stopped or killed. See docs/adr/0026.
+ * It is a separate process, so the deadlines hold even if the holder is stopped or killed. See contributing/adr/0026.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { FromWatchdog, ToWatchdog } from './messages.js';

@@ -1,6 +1,6 @@
 /**
  * Moves the streams of a crowded member to the other members before a shutdown. If they all ended at once, the last
- * clients to reconnect would lose their leases. See docs/adr/0050-move-clients-before-shutdown.md.
+ * clients to reconnect would lose their leases. See contributing/adr/0050-move-clients-before-shutdown.md.
  */
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';

@@ -1,7 +1,7 @@
 /**
  * Prepares the withdrawal of a request for an expiring lock, which must spare a lock that its owner has extended. The
  * state records extensions only from WITHDRAWAL_LEVEL on. A member that has applied that level has also applied all earlier
- * extensions, so it checks those before it proposes, and apply checks the later ones. See docs/adr/0060-expiring-locks.md.
+ * extensions, so it checks those before it proposes, and apply checks the later ones. See contributing/adr/0060-expiring-locks.md.
  */
 import { QuorateError } from '../lib/quorate-error.js';
 import type { RaftNode } from '../node/raft-node.js';

@@ -1,6 +1,6 @@
 /**
  * Decides which waiters of a crowded lock may stay until their deadlines. It reads only local state, and either decision is
- * safe, because the client waits for the result. See docs/adr/0051-early-withdrawal.md.
+ * safe, because the client waits for the result. See contributing/adr/0051-early-withdrawal.md.
  */
 import type { GrantView } from '../state/grant/grant-table.js';
 import { compareWaiters, type GrantEntry } from '../state/model/grant-entry.js';

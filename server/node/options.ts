@@ -59,7 +59,7 @@ const TERM_EPOCH_MS = Date.UTC(2026, 0);
 
 /**
  * Returns the lowest term in which a member that restarts at `wallMs` campaigns until it has known a leader. The disks
- * may be restored copies, so the term must exceed those that they have forgotten. See docs/adr/0052-restored-volumes.md.
+ * may be restored copies, so the term must exceed those that they have forgotten. See contributing/adr/0052-restored-volumes.md.
  */
 export function termFloorAt(wallMs: number): number {
   return Math.floor((wallMs - TERM_EPOCH_MS) / 1_000);

@@ -100,9 +100,10 @@ describe('the documentation', () => {
     const index = join(root, 'docs/README.md');
     const linked = new Set([
       index,
-      ...[index, join(root, 'docs/adr/README.md')].flatMap(linksOf).map(({ target }) => target),
+      ...[index, join(root, 'contributing/adr/README.md')].flatMap(linksOf).map(({ target }) => target),
     ]);
-    expect((await markdownFiles(join(root, 'docs'))).filter((page) => !linked.has(page))).toEqual([]);
+    const pages = await Promise.all(['docs', 'contributing'].map((folder) => markdownFiles(join(root, folder))));
+    expect(pages.flat().filter((page) => !linked.has(page))).toEqual([]);
   });
 
   it.each([

@@ -29,13 +29,11 @@ it.each(['node ../server/dist/quorate.cjs', 'tsx ctl/main.ts', 'npm start', 'npm
 
 it('no shell command in the manual uses an npm script or a file that the package lacks', async () => {
   const pages = (await markdownFiles(join(root, 'docs'))).map((file) => relative(root, file));
-  const found = pages
-    .filter((page) => !page.startsWith('docs/adr/'))
-    .flatMap((page) =>
-      (readFileSync(join(root, page), 'utf8').match(/```(?:sh|bash|console)\n[\s\S]*?```/g) ?? [])
-        .flatMap(missingFromPackage)
-        .filter((used) => NEEDS_CHECKOUT[page]?.test(used) !== true)
-        .map((used) => `${page}: ${used}`),
-    );
+  const found = pages.flatMap((page) =>
+    (readFileSync(join(root, page), 'utf8').match(/```(?:sh|bash|console)\n[\s\S]*?```/g) ?? [])
+      .flatMap(missingFromPackage)
+      .filter((used) => NEEDS_CHECKOUT[page]?.test(used) !== true)
+      .map((used) => `${page}: ${used}`),
+  );
   expect(found).toEqual([]);
 });

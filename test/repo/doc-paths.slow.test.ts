@@ -10,10 +10,10 @@ const pagesIn = (folder: string) =>
 const pages = [
   'ARCHITECTURE.md',
   'CONTRIBUTING.md',
-  'docs/extending.md',
+  'contributing/extending.md',
   'test/README.md',
   ...pagesIn('server'),
-  ...pagesIn('docs/adr'),
+  ...pagesIn('contributing/adr'),
 ];
 
 it.each(pages)('every source file path mentioned in the document %s exists', (page) => {

@@ -40,10 +40,7 @@ function fileOf({ origin, pathname }: URL): string | undefined {
 it('the sidebar of the site lists every page of the manual', async () => {
   const links = sidebar().flatMap(({ items }) => items.map(({ link }) => `docs${link}.md`));
   const pages = (await markdownFiles(join(root, 'docs'))).map((file) => relative(root, file));
-  expect(pages.filter((page) => !page.startsWith('docs/adr/') && !links.includes(page))).toEqual([
-    'docs/README.md',
-    'docs/overview.md',
-  ]);
+  expect(pages.filter((page) => !links.includes(page))).toEqual(['docs/README.md', 'docs/overview.md']);
 });
 
 describe.runIf(requirePeer('chromium'))('the documentation site', () => {

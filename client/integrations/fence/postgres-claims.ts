@@ -1,6 +1,6 @@
 /**
  * The SQL functions that claim a fence. They call no helper function, because an installation may have granted EXECUTE
- * only on the documented ones. See docs/adr/0055-fence-in-the-database.md.
+ * only on the documented ones. See contributing/adr/0055-fence-in-the-database.md.
  */
 import { STALE_CLAIM } from '../../core/sql-state.js';
 import { FENCE_NAME_BYTES_MAX } from '../../core/holder.js';

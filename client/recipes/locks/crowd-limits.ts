@@ -1,6 +1,6 @@
 /**
  * Limits a client's waiters for a lock that keeps changing hands and still cannot serve them. Every surplus waiter costs two
- * log entries, which delay the handovers. See docs/adr/0051-early-withdrawal.md.
+ * log entries, which delay the handovers. See contributing/adr/0051-early-withdrawal.md.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { AcquireFields } from '../../wire/grant-wire.js';

@@ -1,6 +1,6 @@
 /**
  * Waits in the long queue of a lock. If waiters withdrew at their deadlines, the lock would pass from one expired waiter to
- * the next. See docs/adr/0051-early-withdrawal.md.
+ * the next. See contributing/adr/0051-early-withdrawal.md.
  */
 import type { CallOptions } from '../../calls/caller.js';
 import { pause } from '../../calls/waiting.js';

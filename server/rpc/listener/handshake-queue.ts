@@ -1,7 +1,7 @@
 /**
  * Starts the TLS handshakes of a port, one per event loop iteration. A handshake signs on the event loop, so a burst of
  * them would block Raft and the connected clients. A started handshake holds no slot, and so a slow client delays no
- * other. The connection limit of the port bounds the queue. See docs/adr/0049-handshake-queue.md.
+ * other. The connection limit of the port bounds the queue. See contributing/adr/0049-handshake-queue.md.
  */
 import type { Socket } from 'node:net';
 import type { Clock } from '../../lib/clock.js';

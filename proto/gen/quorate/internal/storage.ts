@@ -67,7 +67,7 @@ export interface AppliedPoint {
 }
 
 /**
- * The incremental hash of the replicated state (docs/adr/0023). A release that changes the algorithm must use new
+ * The incremental hash of the replicated state (contributing/adr/0023). A release that changes the algorithm must use new
  * fields in AppliedPoint and StateCheck and omit these, so that members only compare hashes that both support.
  */
 export interface StateSum {

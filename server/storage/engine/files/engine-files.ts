@@ -1,6 +1,6 @@
 /**
  * Verifies the files of RocksDB and LevelDB before the engine opens them, because the engines silently skip corrupt
- * data and then delete it. The only repair is to truncate a torn manifest edit. docs/adr/0019 explains what the
+ * data and then delete it. The only repair is to truncate a torn manifest edit. contributing/adr/0019 explains what the
  * checks prove.
  */
 import { existsSync } from 'node:fs';
