@@ -30,11 +30,11 @@ describe('the connectors example', () => {
   });
 
   it('is what the guide shows', () => {
-    const [service, app, , webhooks, gateway] = blocksOf('work-sets', 'connectors');
+    const [service, app, , webhooks, reports] = blocksOf('work-sets', 'connectors');
     expect(service).toBe(read('service.ts'));
     expect(read('app.ts')).toContain(app);
     expect(read('webhooks.ts')).toContain(webhooks);
-    expect(read('gateway.ts')).toContain(gateway);
+    expect(read('reports.ts')).toContain(reports);
   });
 
   it('does not let a former leader overwrite a key with an outdated row', async () => {
