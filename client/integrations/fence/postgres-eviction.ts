@@ -2,7 +2,7 @@
  * The option `evictStale`. An uncommitted token is invisible, so each transaction publishes its token in advisory locks,
  * which `pg_locks` shows to every role. All state ends with the transaction, and no second connection is needed.
  *
- * The keys of the locks are a protocol between releases and languages: see docs/guides/fencing.md.
+ * The keys of the locks are a protocol between releases and languages: see docs/guides/other-languages.md.
  */
 import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.js';
 import { sqlStateOf } from '../../core/sql-state.js';

@@ -45,7 +45,7 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'redis')
     });
     afterAll(() => rm(folder, { recursive: true, force: true }));
 
-    it('cover PostgreSQL, Redis and HTTP', () => {
+    it('cover PostgreSQL, Redis and feeds', () => {
       expect(blocks.length).toBeGreaterThanOrEqual(4);
     });
 
@@ -82,7 +82,7 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'redis')
       expect(stderr).toBe('');
     });
 
-    it('have SQL that runs on the tables of the first example', async () => {
+    it('have SQL that runs on the tables of the examples', async () => {
       const pool = openPool(postgres());
       onTestFinished(() => pool.end());
       const guide = await readFile(join(root, 'docs/guides/fencing.md'), 'utf8');

@@ -31,8 +31,8 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('failover of a Postgr
 
   /** Runs the guide's SQL up to the claim, and returns the remaining statements. */
   async function claimByHand(token: number) {
-    const guide = await readFile(new URL('../../../../docs/guides/fencing.md', import.meta.url), 'utf8');
-    const statements = /### Evictable holders[^]*?```sql\n([^`]*)/.exec(guide)?.[1]?.split(';') ?? [];
+    const guide = await readFile(new URL('../../../../docs/guides/other-languages.md', import.meta.url), 'utf8');
+    const statements = /## Evictable holders[^]*?```sql\n([^`]*)/.exec(guide)?.[1]?.split(';') ?? [];
     const connection = (await open().connect()).on('error', () => undefined);
     try {
       for (const sql of statements.slice(0, 4)) await connection.query(sql, sql.includes('$1') ? [name, token] : []);
