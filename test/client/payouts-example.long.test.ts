@@ -62,9 +62,9 @@ it('the tutorial shows the files of the payouts example', async () => {
   expect(blocksOf('ts')).toEqual(await Promise.all(FILES.map((file) => readFile(join(example, file), 'utf8'))));
 });
 
-it('the shutdown guide shows the shutdown of the payouts example', async () => {
+it('the guide to failures shows the shutdown of the payouts example', async () => {
   expect(await readFile(join(example, 'app.ts'), 'utf8')).toContain(
-    guideBlocks('shutdown', 'payouts')[0] ?? expect.unreachable(),
+    guideBlocks('failures', 'payouts')[0] ?? expect.unreachable(),
   );
 });
 

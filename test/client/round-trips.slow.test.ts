@@ -137,7 +137,7 @@ async function measure(scenario: Scenario, route: string, delaysPeers: boolean, 
 }
 
 describe('the table of round trips', () => {
-  const rows = readFileSync(new URL('../../docs/concepts/round-trips.md', import.meta.url), 'utf8')
+  const rows = readFileSync(new URL('../../contributing/round-trips.md', import.meta.url), 'utf8')
     .split('\n')
     .filter((line) => line.startsWith('|'))
     .slice(2)

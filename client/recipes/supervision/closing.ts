@@ -1,4 +1,4 @@
-/** The effects of `client.close` that depend on what a running callback awaits. See docs/guides/shutdown.md. */
+/** The effects of `client.close` that depend on what a running callback awaits. See contributing/recipe-contract.md. */
 import { AsyncResource } from 'node:async_hooks';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Caller } from '../../calls/caller.js';

@@ -1,4 +1,4 @@
-/** Checks one rule of docs/concepts/recipe-contract.md: no state of a recipe blocks its name after its users are gone. */
+/** Checks one rule of contributing/recipe-contract.md: no state of a recipe blocks its name after its users are gone. */
 import { describe, expect, it } from 'vitest';
 import { type Client, workSet } from '../../../client/index.js';
 import type { TestCluster } from '../../../testing/index.js';

@@ -1,4 +1,4 @@
-/** Runs the code fragments of the recipe contract, and checks what their comments state. */
+/** Runs the code fragments of the recipe contract and the guide to failures, and checks what their comments state. */
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { compileFunction } from 'node:vm';
@@ -7,9 +7,11 @@ import { z } from 'zod';
 import { isQuorateError } from '../../../client/index.js';
 import { errorOf, startCluster, startWithClients } from '../fixture.js';
 
-const page = readFileSync(new URL('../../../docs/concepts/recipe-contract.md', import.meta.url), 'utf8');
+const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
+const contract = read('contributing/recipe-contract.md');
+const guide = read('docs/guides/failures.md');
 
-function exampleOf(heading: string): string {
+function exampleOf(page: string, heading: string): string {
   return new RegExp(`## ${heading}.*?\`\`\`ts\n(.*?)\n\`\`\``, 's').exec(page)?.[1] ?? expect.unreachable(heading);
 }
 
@@ -25,7 +27,7 @@ describe('the example of the recipe contract', () => {
     const options = { value: z.object({ recipients: z.array(z.string()) }) };
     const queue = client.queue('mail', options);
     await queue.add({ recipients: ['a', 'b'] });
-    await cluster.advanceUntil(run(exampleOf('Stopping'), { client, process, queue, send }));
+    await cluster.advanceUntil(run(exampleOf(guide, 'Stop'), { client, process, queue, send }));
     const redelivered = new Promise(
       (resolve) => void other.queue('mail', options).process(({ value }) => resolve(value)),
     );
@@ -37,7 +39,7 @@ describe('the example of the recipe contract', () => {
     const { cluster, client, sleep } = await startWithClients();
     void sleep(20_000).then(cluster.isolate(client));
     const start = cluster.now;
-    const results = exampleOf('Timeouts')
+    const results = exampleOf(guide, 'Timeouts')
       .split('\n')
       .map((line) =>
         run(line, { client, writeReport: () => undefined }).catch(() => Math.floor((cluster.now - start) / 1_000)),
@@ -49,15 +51,17 @@ describe('the example of the recipe contract', () => {
     const { cluster, client, other } = await startWithClients();
     const retryLater = vi.fn<() => void>();
     const variables = { client, isQuorateError, retryLater, chargeCard: () => client.kv.put('', '') };
-    expect(await errorOf(cluster, run(exampleOf('Outcome'), variables))).toMatchObject({ outcome: 'unknown' });
-    await cluster.advanceUntil(other.locks.request('invoice/7', () => run(exampleOf('Outcome'), variables)));
+    expect(await errorOf(cluster, run(exampleOf(contract, 'Outcome'), variables))).toMatchObject({
+      outcome: 'unknown',
+    });
+    await cluster.advanceUntil(other.locks.request('invoice/7', () => run(exampleOf(contract, 'Outcome'), variables)));
     expect(retryLater).toHaveBeenCalledOnce();
   });
 
   it.each(['INVALID_ARGUMENT', 'INVALID_VALUE'])('rejects with %s', async (code) => {
     const cluster = await startCluster();
     const connect = (_endpoint: string, options: object) => cluster.connect('client', options);
-    const [first, ...lines] = exampleOf('Arguments').split('\n');
+    const [first, ...lines] = exampleOf(contract, 'Arguments').split('\n');
     const program = `${first}\n${lines.find((line) => line.includes(code))}`;
     expect(await errorOf(cluster, run(program, { connect, z }))).toMatchObject({ code });
   });

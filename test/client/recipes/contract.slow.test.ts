@@ -1,4 +1,4 @@
-/** Checks docs/concepts/recipe-contract.md against every recipe. The rows of the table are in `contract/`. */
+/** Checks contributing/recipe-contract.md against every recipe. The rows of the table are in `contract/`. */
 import { readFileSync } from 'node:fs';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
@@ -33,7 +33,7 @@ function column<Field extends keyof RecipeRow>(field: Field): [string, NonNullab
 }
 const calls = column('calls').flatMap(([recipe, own]) => Object.entries(own).map((call) => [recipe, ...call] as const));
 
-const page = readFileSync(new URL('../../../docs/concepts/recipe-contract.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../contributing/recipe-contract.md', import.meta.url), 'utf8');
 const documentedDefaults = new Map(
   [...page.slice(page.indexOf('## Timeouts')).matchAll(/^\| (`.*`) +\| (.*?) +\|$/gm)].flatMap(
     ([, names = '', limit]) => names.split(', ').map((name) => [name.slice(1, -1), limit]),

@@ -2,18 +2,15 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
 const source = readFileSync(new URL('exceptions.ts', import.meta.url), 'utf8');
-const PAGES = { Contract: 'docs/concepts/recipe-contract.md', Shutdown: 'docs/guides/shutdown.md' };
-/** Each section starts with the name of its page and its heading, as a quote does. */
-const sections = Object.entries(PAGES).flatMap(([page, path]) =>
-  readFileSync(path, 'utf8')
-    .split(/^## /m)
-    .map((text) =>
-      `${page}, ${text}`
-        .replaceAll(/\[([^\]]+)\]\([^)]+\)/g, '$1')
-        .replaceAll('**', '')
-        .replaceAll(/\s+/g, ' '),
-    ),
-);
+/** Each section starts with "Contract" and its heading, as a quote does. */
+const sections = readFileSync('contributing/recipe-contract.md', 'utf8')
+  .split(/^## /m)
+  .map((text) =>
+    `Contract, ${text}`
+      .replaceAll(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+      .replaceAll('**', '')
+      .replaceAll(/\s+/g, ' '),
+  );
 
 it('every exception has a quote', () => {
   expect(source.match(/"\s+\*\/\nexport /g)?.length).toBe(source.match(/^export /gm)?.length);

@@ -1,6 +1,6 @@
 /**
- * The cases in which a check does not apply. Each quotes its section of docs/concepts/recipe-contract.md or
- * docs/guides/shutdown.md, and a test compares the quotes with those pages.
+ * The cases in which a check does not apply. Each quotes its section of contributing/recipe-contract.md,
+ * and a test compares the quotes with that page.
  */
 import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
 import { type App, type Call, codeOf, OwnError, type World } from './world.js';
@@ -110,7 +110,7 @@ export function mayLeaveLease(app: App): boolean {
   return app.state !== 'open';
 }
 
-/** Shutdown, Closing inside a callback: "The client closes when the callback returns." */
+/** Contract, Closing inside a callback: "The client closes when the callback returns." */
 export function mayStayOpenMs(isAwaitedByCallback: boolean, timeout: number): number {
   return isAwaitedByCallback ? timeout + 1_000 : 0;
 }

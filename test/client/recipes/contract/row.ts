@@ -25,7 +25,7 @@ export type PrepareCall = (client: Client) => Call | Promise<Call>;
 export interface RecipeRow {
   /** Calls the method of `Client` with `name`, and with `extra` added to its options. */
   readonly create: ((client: Client, name: string, extra: object) => unknown) | null;
-  /** The calls that wait, by their names in the outage table of docs/concepts/recipe-contract.md. */
+  /** The calls that wait, by their names in the outage table of contributing/recipe-contract.md. */
   readonly calls: Readonly<Record<string, PrepareCall>>;
   /** Runs `callback` with exclusive ownership, so that the same call of a second client has to wait. */
   readonly run:

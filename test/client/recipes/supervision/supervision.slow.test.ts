@@ -1,4 +1,4 @@
-/** The rules of docs/concepts/recipe-contract.md for a callback that returns or throws. */
+/** The rules of contributing/recipe-contract.md for a callback that returns or throws. */
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { type Client, type FeedBatch, isLockLost, type Term } from '../../../../client/index.js';
