@@ -7,6 +7,9 @@ import { z } from 'zod';
 
 type Reply = [status: number, body?: string];
 
+/** How long a request waits for an owner. A crashed owner keeps its items for the `ttl` of `run`, 10 s by default. */
+const RETRY_MS = 20_000;
+
 /** `address` is the URL at which the other instances reach the returned listener. */
 export function startGateway(client: Client, address: string): RequestListener {
   const devices = workSet(client, 'devices', { prefix: 'devices/', value: z.string() });
@@ -24,16 +27,19 @@ export function startGateway(client: Client, address: string): RequestListener {
     if (item !== undefined) return [200, `${item.value} at ${address}`];
     if (isForwarded) return [503]; // the item has moved, or waits for its retry
     const status = await devices.status(key);
-    if (status?.address === undefined) return [status === null ? 404 : 503];
+    if (status === null) return [404];
+    if (status.address === undefined) return [status.state === 'invalid' ? 500 : 503];
     const options = { headers: { 'x-forwarded-once': '1' }, signal: AbortSignal.timeout(5_000) };
     const response = await fetch(`${status.address}/${key}`, options);
     return [response.status, await response.text()];
   }
 
   async function respondWithRetries(key: string, isForwarded: boolean): Promise<Reply> {
-    for (let retries = isForwarded ? 0 : 10; ; retries -= 1) {
+    const deadline = performance.now() + RETRY_MS;
+    for (;;) {
       const reply = await respond(key, isForwarded).catch((): Reply => [503]);
-      if (reply[0] !== 503 || retries === 0) return reply;
+      const mayRetry = !isForwarded && client.state !== 'closed' && performance.now() < deadline;
+      if (reply[0] !== 503 || !mayRetry) return reply;
       await sleep(200);
     }
   }

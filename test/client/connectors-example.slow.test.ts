@@ -1,9 +1,10 @@
 /** Tests the code of docs/guides/work-sets.md that needs no database. */
+import { AsyncResource } from 'node:async_hooks';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Pool } from 'pg';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { createDeferred } from '../../common/deferred.js';
 import { startGateway } from '../../examples/connectors/gateway.js';
@@ -168,4 +169,67 @@ it('the gateway forwards a request to the instance of its item', async () => {
   await a.client.close();
   expect(await ownersVia(b)).toEqual([`on at ${b.address}`, `off at ${b.address}`]);
   expect(await a.get('lamp', { 'x-forwarded-once': '1' })).toBe(503);
+});
+
+describe('the gateway on virtual time', () => {
+  type Get = (path: string, headers?: unknown) => Promise<Response>;
+
+  /** Starts `a`, which gets the item `lamp`, and then `b`. A stub of `fetch` carries their requests through `routes`. */
+  async function startGateways() {
+    const cluster = await startCluster({ virtualGlobals: true });
+    const admin = await cluster.connect('admin');
+    await admin.kv.put('devices/lamp', '"on"');
+    const routes = new Map<string, Get>();
+    const clients = new Map<string, Client>();
+    const get = (url: string, headers: unknown = {}): Promise<Response> => {
+      const { host, pathname } = new URL(url);
+      return routes.get(host)?.(pathname, headers) ?? Promise.reject(new Error('connection refused'));
+    };
+    const stub = vi.spyOn(globalThis, 'fetch').mockImplementation((url, { headers, signal } = {}) => {
+      const timedOut = new Promise<never>((_, reject) => signal?.addEventListener('abort', reject));
+      return Promise.race([get(url as string, headers), timedOut]);
+    });
+    onTestFinished(() => stub.mockRestore());
+    for (const name of ['a', 'b']) {
+      cluster.spawn(name, (client) => {
+        const listener = startGateway(asBuilt(client), `http://${name}`);
+        const serve: Get = (url, headers) =>
+          new Promise((resolve) => {
+            const writeHead = (status: number) => ({ end: (body?: string) => resolve(new Response(body, { status })) });
+            listener({ url, headers } as IncomingMessage, { writeHead } as unknown as ServerResponse);
+          });
+        routes.set(name, AsyncResource.bind(serve));
+        clients.set(name, client);
+      });
+      await cluster.advance(5_000);
+    }
+    const getFromB = async (key: string, timeLimit: number): Promise<string | number> => {
+      const response = await cluster.advanceUntil(get(`http://b/${key}`), { timeLimit });
+      return response.ok ? response.text() : response.status;
+    };
+    expect(await getFromB('lamp', 1_000)).toBe('on at http://a');
+    return { cluster, admin, routes, clients, getFromB };
+  }
+
+  it.each(['refuses connections', 'is silent'])('outlasts the crash of an owner whose address %s', async (fault) => {
+    const { cluster, routes, getFromB } = await startGateways();
+    cluster.kill('a');
+    if (fault === 'is silent') routes.set('a', never);
+    else routes.delete('a');
+    expect(await getFromB('lamp', 20_000)).toBe('on at http://b');
+  });
+
+  it('gives up on an owner that keeps its item and never responds', async () => {
+    const { routes, getFromB } = await startGateways();
+    routes.set('a', never);
+    expect(await getFromB('lamp', 30_000)).toBe(503);
+  });
+
+  it('does not retry for an invalid item, or after its client has closed', async () => {
+    const { cluster, admin, clients, getFromB } = await startGateways();
+    await admin.kv.put('devices/fan', '42');
+    expect(await getFromB('fan', 1_000)).toBe(500);
+    await cluster.advanceUntil(Promise.resolve(clients.get('b')?.close()));
+    expect(await getFromB('lamp', 1_000)).toBe(503);
+  });
 });
