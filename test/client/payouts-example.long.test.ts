@@ -58,8 +58,9 @@ function missingLines(excerpt: string, output: string): readonly string[] {
   return lines.filter((line) => !withoutNumbers(output).includes(line));
 }
 
-it('the tutorial shows the files of the payouts example', async () => {
-  expect(blocksOf('ts')).toEqual(await Promise.all(FILES.map((file) => readFile(join(example, file), 'utf8'))));
+it('the tutorial shows the service of the payouts example, and links to all its files', async () => {
+  expect(blocksOf('ts')).toEqual([await readFile(join(example, 'service.ts'), 'utf8')]);
+  for (const file of FILES) expect(page).toContain(`(../examples/payouts/${file})`);
 });
 
 it('the guide to failures shows the shutdown of the payouts example', async () => {

@@ -5,7 +5,7 @@ import { SUBSCRIBERS_MAX, WATCHES_MAX } from '../../client/core/capacity.js';
 import { DURATION_MS_MAX } from '../../common/lock-duration.js';
 import { MIRROR_LIMITS } from '../../client/recipes/data/mirror.js';
 import { optionsSchema } from '../../server/config/config-options.js';
-import { HEAP_FULL, HEAP_GUARANTEED, REQUEST_SHARES, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
+import { HEAP_FULL, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
 import { LIMITS } from '../../server/node/limits.js';
 import * as auth from '../../server/state/auth/auth-limits.js';
 import * as grants from '../../server/state/grant/grant-limits.js';
@@ -52,7 +52,7 @@ const expected: Record<string, () => number[]> = {
   'Size of a write request': () => [defaults['max-request-bytes']],
   'Operations in a transaction': () => [defaults['max-txn-ops']],
   "Keys that a transaction's comparisons examine": () => [LIMITS.comparedKeysMax],
-  "Keys that a transaction's ranges cover": () => [LIMITS.rangedKeysMax, LIMITS.concurrentRangesMax],
+  "Keys that a transaction's ranges cover": () => [LIMITS.rangedKeysMax],
   'Operand of a count comparison': () => [constant('state/check-request', 'COUNT_COMPARE_MAX')],
   'Transaction nesting': () => [constant('state/check-request', 'TXN_DEPTH_MAX')],
   'Requests in flight per member': () => [LIMITS.proposalsMax, LIMITS.readsMax],
@@ -67,17 +67,6 @@ const expected: Record<string, () => number[]> = {
   ],
   'Response size': () => [constant('rpc/call/request-limiter', 'answerBytesMax')],
   'Memory for requests and unread responses': () => [constant('rpc/call/request-limiter', 'bytesHeldMax')],
-  'Heap for requests in progress': () => [
-    REQUEST_SHARES.low,
-    REQUEST_SHARES.high,
-    constant('lib/request-memory', 'SMALL_BYTES_MAX'),
-    HEAP_GUARANTEED,
-  ],
-  'Heap that a request reserves': () => [
-    constant('lib/request-memory', 'REQUEST_BYTES'),
-    constant('lib/decoded-bytes', 'MESSAGE_BYTES'),
-  ],
-  'Open streams': () => [constant('rpc/call/registry', 'STREAM_BYTES')],
   'Headers per call': () => ['HEADERS_MAX', 'headerBytesMax'].map((name) => constant('rpc/http2/hpack-decoder', name)),
   'JSON request body': () => [
     2 * constant('rpc/client-services', 'receiveOverheadBytes'),
@@ -92,9 +81,6 @@ const expected: Record<string, () => number[]> = {
     sessions.REPLIES_BYTES_MAX,
     sessions.REPLY_BYTES_MAX,
   ],
-  'Requests in flight per session stream': () => [constant('rpc/session/session-exchange', 'requestsInFlightMax')],
-  'Flow control window': () =>
-    ['rpc/client-server', 'rpc/peer/peer-transport'].map((file) => constant(file, 'WINDOW_BYTES')),
   'Watchers per member': () => [USUAL_BUDGET.watchersMax, USUAL_BUDGET.watchedKeyBytesMax, USUAL_BUDGET.heapBytes],
   'Watch response without `fragment`': () => [WATCH_LIMITS.responseBytesMax],
   'Unread watch responses': () => [WATCH_LIMITS.smallBytesMax, WATCH_LIMITS.unsentBytesMax, STALLED_MS_MAX],
@@ -102,10 +88,8 @@ const expected: Record<string, () => number[]> = {
   'Keys, values and index in memory': () => [HEAP_FULL],
   // The second number is etcd's default.
   'Keys, values and history (quota)': () => [defaults['quota-backend-bytes'], 2],
-  History: () => [],
   'Reserve during a `NOSPACE` alarm': () =>
     ['RESERVE_LIVE_BYTES', 'RESERVE_WRITTEN_BYTES'].map((name) => constant('state/reserve', name)),
-  Alarms: () => [constant('state/alarms', 'ALARMS_MAX')],
   'Users and roles': () => [
     ...new Set([auth.USERS_MAX, auth.ROLES_MAX]),
     auth.ROLES_PER_USER_MAX,
@@ -118,14 +102,11 @@ const expected: Record<string, () => number[]> = {
     constant('backup/backup-input', 'COPY_BYTES_MAX'),
   ],
   'Client connections': () => [connections('MOST'), connections('MOST') + connections('KEPT')],
-  'Client connections with a full heap': () =>
-    ['CONNECTION_BYTES', 'OVERFLOW_MAX'].map((name) => constant('rpc/listener/connection-memory', name)),
   'Peer connections': () => [connections('INNER'), 16 * connections('INNER')],
   'Idle time of a connection': () => [
     constant('rpc/listener/accept', 'arrivalMs'),
     constant('rpc/grpc/connections', 'unusedMs'),
   ],
-  'Silent connections and unfinished handshakes': () => [constant('rpc/listener/accept', 'PENDING_MAX')],
   'Password checks': () => ['CONCURRENT_MAX', 'WAITING_MAX'].map((name) => constant('member/auth/logins', name)),
   'Canceled calls (stream resets)': () =>
     ['RESET_BURST_MAX', 'RESETS_PER_SECOND'].map((name) => constant('rpc/http2/reset-limit', name)),
@@ -145,16 +126,11 @@ const expected: Record<string, () => number[]> = {
   'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
   'Name, instance ID or job ID': () => [constant('recipes/fields', 'NAME_BYTES_MAX', 'common')],
   'Lock calls per client that wait to be sent': () => [constant('calls/pending-calls', 'WAITING_MAX', 'client')],
-  'Unawaited releases per client, then calls wait': () => [
-    constant('recipes/locks/background-releases', 'BACKGROUND_RELEASES_MAX', 'client'),
-  ],
   'Unsent requests per lock and client': () => [constant('recipes/locks/request-order', 'UNSENT_MAX', 'client')],
-  'Listeners per mirror or config': () => [SUBSCRIBERS_MAX],
-  'Pending `waitFor` calls per mirror': () => [SUBSCRIBERS_MAX],
-  '`election.observe` iterators per client': () => [SUBSCRIBERS_MAX],
+  'Listeners of a mirror or config, and pending `waitFor` calls': () => [SUBSCRIBERS_MAX],
+  '`election.observe` and `status` iterators per client': () => [SUBSCRIBERS_MAX],
   // The registry itself is one listener of its mirror.
   '`watch` iterators per registry': () => [SUBSCRIBERS_MAX - 1],
-  '`status` iterators per client': () => [SUBSCRIBERS_MAX],
   'Watches per client, including those of recipes': () => [WATCHES_MAX],
   'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],
   'Address and metadata of an instance': () => [constant('recipes/registry', 'RECORD_BYTES_MAX', 'common')],

@@ -49,9 +49,21 @@ async function expectTakeover(leader: RunningProcess, standby: RunningProcess): 
   expect(Number(firstPage)).toBeGreaterThan(pagesOf(leader).at(-1) ?? Infinity);
 }
 
+/** Returns the program with options for `lead`, which is its last call. */
+function withOptions(options: string): string {
+  expect(program).toMatch(/\}\);\n$/);
+  return program.replace(/\}\);\n$/, `}, { ${options} });\n`);
+}
+
 describe("the README's leader", () => {
-  it('is replaced after a crash, without waiting for its TTL', async () => {
-    const { leader, standby } = await startInstances(program.replace('restart: true', 'ttl: 3_600_000, restart: true'));
+  it.each([
+    { when: 'when its TTL has passed', options: '' },
+    {
+      when: 'without waiting for its TTL, with releaseOnDisconnect',
+      options: 'releaseOnDisconnect: true, ttl: 3_600_000',
+    },
+  ])('is replaced after a crash $when', async ({ options }) => {
+    const { leader, standby } = await startInstances(withOptions(options));
     leader.signal('SIGKILL');
     await expectTakeover(leader, standby);
   });
@@ -67,8 +79,10 @@ describe("the README's leader", () => {
     await expectTakeover(leader, standby);
   });
 
-  it('is replaced when its work hangs', async () => {
-    const hanging = program.replace('await sleep(1_000)', 'await sleep(hangs ? 3_600_000 : 1_000)');
+  it('is replaced when its work hangs, with progressTimeout', async () => {
+    const hanging = withOptions('progressTimeout: 5_000, restart: true')
+      .replace('connect, put', 'connect, put, reportProgress')
+      .replace('await sleep(1_000)', 'reportProgress(term);\nawait sleep(hangs ? 3_600_000 : 1_000)');
     const trigger = "let hangs = false;\nprocess.on('SIGUSR2', () => (hangs = true));\n";
     const { leader, standby } = await startInstances(trigger + hanging);
     leader.signal('SIGUSR2');
