@@ -1,4 +1,4 @@
-/** Compares the findings of one member with what the callbacks have done. docs/operations/monitoring.md has the rule. */
+/** Compares the findings of one member with what the callbacks have done. server/member/work/run-history.ts has the rule. */
 import type { StuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
 import type { CheckedMember } from './cluster.js';
 import { delayOf, type Failure, hasKillingDeploy, isStall, OUTAGES, PROCESS_FAILURES, ttlOf } from './plan.js';
