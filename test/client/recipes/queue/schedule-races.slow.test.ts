@@ -15,7 +15,7 @@ async function startWithDelayedJob() {
   const queue = queueOf(other);
   await queue.schedule('acme', { every: 10_000 }, 'a');
   const delivery = createDeferred<void>();
-  const { commit } = Txn.prototype;
+  const commit = Reflect.get(Txn.prototype, 'commit');
   const adds = vi.spyOn(QueueStore.prototype, 'add');
   const commits = vi.spyOn(Txn.prototype, 'commit').mockImplementation(function (this: Txn, options) {
     if (adds.mock.calls.length === 0) return commit.call(this, options);

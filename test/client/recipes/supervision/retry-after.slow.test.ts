@@ -76,7 +76,7 @@ describe('a cron run', () => {
     { ms: 70_000, options: { missed: { all: 5 } }, expected: [60, 130, 130] },
   ])('that requests $ms ms with $options starts at $expected', async ({ ms, options, expected }) => {
     const { cluster, client, failing, starts } = await start();
-    client.cron('sync', { every: 60_000, retries: 1, ...options }, failing(ms));
+    void client.cron('sync', { every: 60_000, retries: 1, ...options }, failing(ms));
     await cluster.advance(150_000 - cluster.now);
     expect(starts).toEqual(expected);
   });

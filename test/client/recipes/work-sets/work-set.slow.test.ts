@@ -183,7 +183,7 @@ describe('a work set', () => {
     expect(await record()).not.toContain('maxKeys');
   });
 
-  it('retries, moves and stops items on a full store', async () => {
+  it('retries and stops items on a full store, and moves those of a dead worker', async () => {
     const { cluster, admin, workers, world, working, startsIn } = await startFleet(9);
     await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
     world.faultOf = (key) => key === 't1' && 'hang';
