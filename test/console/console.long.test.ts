@@ -382,6 +382,8 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     const root = createAdmin(endpoints(), { auth: { user: 'root', password: 'secret' } });
     await root.auth.disable();
     root.close();
+    // The change of the user resets the route, which must not race with the next test.
+    await button('Log out root').waitFor({ state: 'detached' });
   });
 
   it('renders every screen while a member is down', async () => {

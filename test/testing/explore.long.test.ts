@@ -318,7 +318,7 @@ describe('the warnings of explore', () => {
   it('name the instance and the line that set a real timer, also in a failure', async () => {
     const sleepy = (cluster: TestCluster) =>
       new Promise((resolve) => cluster.spawn('a', () => void setTimeout(resolve, 5_000)));
-    const text = /"a" waited on a real timer at .*explore\.slow\.test\.ts.*virtualGlobals/;
+    const text = /"a" waited on a real timer at .*explore\.long\.test\.ts.*virtualGlobals/;
     const { warnings } = await explore({ seeds: 1, faults: [] }, (cluster) =>
       Promise.race([sleepy(cluster), cluster.advance(1_000)]),
     );
