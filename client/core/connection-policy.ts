@@ -54,6 +54,8 @@ export interface ConnectionFacts {
   readonly address: string;
   readonly health: Health;
   readonly hasLinks: boolean;
+  /** Whether it accepts no new stream, although its member still serves an earlier one. */
+  readonly isDraining?: boolean;
   readonly dialedAt: number;
 }
 
@@ -338,7 +340,7 @@ export class ConnectionPolicy {
     const triedAt = (address: string): number =>
       Math.max(
         this.#stateOf(address).triedAt,
-        all.some((one) => one.address === address && one.hasLinks) ? startedAt : -Infinity,
+        all.some((one) => one.address === address && one.hasLinks && one.isDraining !== true) ? startedAt : -Infinity,
       );
     // The clients of a failed member must not all choose the same successor.
     const shuffled = this.#jitter < 0.5 ? addresses : addresses.toReversed();

@@ -284,8 +284,9 @@ describe('quoratectl on a cluster with a learner', { timeout: 600_000 }, () => {
     const { learnerUrl, variables } = await clusterWithLearner(true);
     // The omitted commands need no cluster, or need the result of an earlier write.
     const lines = COMMAND_LINES.filter(
-      (line) => !/^(context|leases revoke-all|check disk|backup check|backup restore)/.test(line),
+      (line) => !/^(context|leases revoke-all|check disk|backup check|backup restore|members remove)/.test(line),
     );
+    lines.push('members remove $LEARNER');
     const expectExplained = async (line: string): Promise<void> => {
       const unexplained = async (): Promise<string | undefined> => {
         const { code, text } = await runLine(line, learnerUrl, variables, '1s');

@@ -106,7 +106,7 @@ describe.runIf(requirePeer('chromium'))('the documentation site', () => {
   });
 
   it.each([
-    ['fencing', 'guides/fencing.html'],
+    ['fencing', 'concepts/fencing-tokens.html'],
     ['restore', 'operations/backup.html'],
     ['GRANT_LOST', 'reference/errors.html#GRANT_LOST'],
   ])('leads from a search for %s to %s', async (query, address) => {

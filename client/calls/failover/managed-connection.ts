@@ -117,6 +117,10 @@ export class ManagedConnection implements Connection, ConnectionFacts {
     return this.#links.size > 0;
   }
 
+  get isDraining(): boolean {
+    return this.#isRetired && this.#links.has('serving');
+  }
+
   /** Records a link's change of state. `from` is undefined for a new link, and `to` for a closed one. */
   report(from: LinkState | undefined, to: LinkState | undefined, heartbeat: Heartbeat | undefined): void {
     const before = this.health;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ConnectionPolicy } from '../../../client/core/connection-policy.js';
+import { type ConnectionFacts, ConnectionPolicy } from '../../../client/core/connection-policy.js';
 import type { MemberRotation } from '../../../client/core/member-rotation.js';
 
 it('a search that restarts dials every address in turn, even if all of them have links', () => {
@@ -22,4 +22,18 @@ it('a search that restarts dials every address in turn, even if all of them have
     return step.address;
   });
   expect(new Set(dialed)).toEqual(new Set(configured));
+});
+
+it('a search first dials the member that still serves a stream on a retired connection', () => {
+  const configured = ['m1', 'm2', 'm3', 'm4'];
+  const members = { configured, advertised: [], current: 'm1', memberCount: 3 } as unknown as MemberRotation;
+  const policy = new ConnectionPolicy(members, { below: () => 0 }, false);
+  const leaderless = configured
+    .slice(0, 3)
+    .map((address) => ({ address, health: 'failing', hasLinks: true, dialedAt: 0 }) as const);
+  const draining = { address: 'm4', health: 'unusable', hasLinks: true, isDraining: true, dialedAt: 0 } as const;
+  configured.forEach((address, at) => policy.dialed({ address, cost: 0, reason: 'no-connection' }, at));
+  const attempts = leaderless.map((connection) => ({ connection, state: 'leaderless' as const }));
+  const search = { attempts, startedAt: 10_000, waitingSince: 10_000 };
+  expect(policy.next<ConnectionFacts>(search, [...leaderless, draining], 10_000)).toMatchObject({ address: 'm4' });
 });

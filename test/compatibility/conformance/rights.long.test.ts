@@ -48,7 +48,7 @@ function requestOf<Message>(method: Method<Message>, message: Message): Request 
 }
 
 /** Fences and comparisons of grants are Quorate's own. */
-const OWN_WORDS = /request(?:Fence|Add|Append|Enqueue|Claim)|target: 100[01]/;
+const OWN_WORDS = /request(?:Fence|Add|Append|Enqueue|GroupEnqueue|Dispatch|Claim)|target: 100[01]/;
 /** In a transaction, etcd checks only the outermost operations, and only the key of a put. */
 const FORGOTTEN = /requestTxn|requestPut.*(prevKv: true|lease: )/;
 

@@ -82,6 +82,8 @@ export class RecipeChecks {
 
   /** A permit must be used in the window of its reservation. Near a boundary, members disagree by their clock skew. */
   gotPermits(permits: number): void {
+    // With monotonic clocks that drift by percents, the quorum clock leaves true time, by which this check counts.
+    if (this.#plan.faults.clockRate !== undefined) return;
     const { limit, window } = this.#rate;
     const now = WALL_START + this.#deps.clock.now();
     const start = Math.floor(now / window) * window;

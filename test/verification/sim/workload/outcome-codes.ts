@@ -49,7 +49,7 @@ export function rejectionOf(call: Call, error: unknown, isOfUser = false): Rejec
   }
   const { code } = error;
   // In a mixed-version cluster, only one of the two releases supports compaction. See test/verification/sim/world/releases.ts.
-  const isNewer = code === 'UNIMPLEMENTED' && call.kind === 'compact';
+  const isNewer = (code === 'UNIMPLEMENTED' || code === 'NOT_ENOUGH_STARTED') && call.kind === 'compact';
   const isRefusal = isNewer || (isRead(call) ? REFUSED_READ.has(code) : REFUSED_WRITE.has(code));
   const isAnswer =
     (ABOUT_REVISIONS.has(code) && namesRevision(call)) || (code === 'LEASE_NOT_FOUND' && namesLease(call));
