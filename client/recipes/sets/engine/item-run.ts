@@ -60,6 +60,8 @@ export class ItemRun {
   /** Identifies the value of the latest run. */
   #version: string | undefined;
   #pace = new FailurePace();
+  /** The end of the latest wait, on the monotonic clock. */
+  #waitsUntil = 0;
   #excuses = 0;
   #recovery: Timer | undefined;
 
@@ -90,9 +92,10 @@ export class ItemRun {
     this.#host.onChange(this.id);
   }
 
-  /** Makes the worker store the latest failure. */
+  /** Makes the worker store the latest failure. Its next owner waits only for the rest of the backoff. */
   publish(): void {
-    this.published = this.failure;
+    const backoffMs = Math.max(0, Math.ceil(this.#waitsUntil - this.#host.worker.deps.clock.now()));
+    this.published = this.failure && { ...this.failure, backoffMs };
     this.#host.onChange(this.id);
   }
 
@@ -166,6 +169,7 @@ export class ItemRun {
     const { worker } = this.#host;
     if (!this.#mayStart) return;
     worker.warn(`${this.#names.text} does not start: ${messageOf(error)}`);
+    this.#waitsUntil = worker.deps.clock.now() + ms;
     this.isWaiting = true;
     this.#fail('invalid', error, 0);
   }
