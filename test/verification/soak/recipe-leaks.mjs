@@ -9,6 +9,8 @@ import { z } from 'zod';
 const BATCH = { uses: 64, concurrency: 16 };
 /** The client removes expired calls from its send queues once it has this many. */
 const BATCH_IN_OUTAGE = { uses: 1_025, concurrency: 205 };
+/** Up to 32 jobs share one call. */
+const JOBS_IN_OUTAGE = { ...BATCH_IN_OUTAGE, uses: 32 * BATCH_IN_OUTAGE.uses };
 const BATCHES_MAX = 8;
 const NOISE_BYTES = 50;
 
@@ -124,7 +126,7 @@ process.kill(Number(process.env.MEMBER_PID), 'SIGKILL');
 for (const [name, call] of Object.entries(callsInOutage)) {
   // In a busy application, some call is always waiting.
   call('waiting', { timeout: Infinity }).catch(() => undefined);
-  leaks[`${name} in an outage`] = await leakOf(BATCH_IN_OUTAGE, (key) =>
+  leaks[`${name} in an outage`] = await leakOf(name === 'job' ? JOBS_IN_OUTAGE : BATCH_IN_OUTAGE, (key) =>
     call(key, { timeout: 5, signal }).catch(expectTimeout),
   );
 }
