@@ -169,7 +169,6 @@ export class ItemRun {
     const { worker } = this.#host;
     if (!this.#mayStart) return;
     worker.warn(`${this.#names.text} does not start: ${messageOf(error)}`);
-    this.#waitsUntil = worker.deps.clock.now() + ms;
     this.isWaiting = true;
     this.#fail('invalid', error, 0);
   }
@@ -328,6 +327,7 @@ export class ItemRun {
   async #wait(ms: number): Promise<void> {
     const { worker, blame } = this.#host;
     const waiting = waitAtMost(worker.deps.clock, ms, new Promise(() => undefined), this.assignment.signal);
+    this.#waitsUntil = worker.deps.clock.now() + ms;
     this.isWaiting = true;
     await (this.failure?.wait === undefined ? waiting : blame.excuse(this.id, waiting));
     this.isWaiting = false;
