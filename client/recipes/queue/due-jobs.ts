@@ -1,9 +1,10 @@
 /** Adds the jobs of due schedules. One transaction adds a job and moves its schedule on, so a due time adds at most one. */
-import { groupOfId, parseCount } from '#common/recipes/queue-groups.js';
+import { groupOfId } from '#common/recipes/queue-groups.js';
 import { SCHEDULE_DEAD_LETTERS_MAX } from '#common/recipes/queue-schedules.js';
 import { get, type Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError, isUnavailable, messageOf } from '../../core/quorate-error.js';
+import { BoundedMap } from '../../lib/bounded-map.js';
 import type { ParseRule } from '../cron/rule-parser.js';
 import { timingIn, timingSlots } from '../cron/timing.js';
 import { BATCH_OPS } from '../workers/worker.js';
@@ -12,6 +13,7 @@ import { isAsRead, isBusy, jobOf, readSchedules, type ScheduleState, storeOps } 
 
 /** The schedules that share a transaction. Each takes three conditions and three operations. */
 export const BATCH_SCHEDULES = Math.floor(BATCH_OPS / 3);
+const CACHED_TIMINGS_MAX = 1_000;
 /** The next due time of a rule that has no further one. */
 const NEVER = Number.MAX_SAFE_INTEGER;
 
@@ -31,7 +33,14 @@ interface Due {
   readonly ops: readonly Op<unknown>[];
 }
 
+/** The latest due time that has passed, and the one after it. */
+interface DueTimes {
+  readonly lastAt: number;
+  readonly nextAt: number;
+}
+
 export class DueJobs {
+  readonly #times = new BoundedMap<string, DueTimes>(CACHED_TIMINGS_MAX);
   readonly #store: QueueStore;
   readonly #parse: ParseRule;
   readonly #now: () => number;
@@ -67,14 +76,13 @@ export class DueJobs {
     states: readonly ScheduleState[],
     options: CallOptions,
   ): Promise<readonly (string | undefined)[]> {
-    if (states.length === 0) return [];
     const { deps, keys, prefix } = this.#store;
     const groupIds = states.flatMap(({ schedule }) => schedule.groupId ?? []);
-    const read = deps.txn().then(get(keys.depth), ...groupIds.map((groupId) => get(keys.heads + groupId)));
-    const [depth, ...heads] = (await read.commit(options)).results;
+    const read = deps.txn().then(...groupIds.map((groupId) => get(keys.heads + groupId)));
+    const heads = groupIds.length === 0 ? [] : (await read.commit(options)).results;
     const blocked = groupIds.filter((_, at) => (prefix + (heads[at]?.text() ?? '')).startsWith(keys.dead));
-    return states.map(({ schedule: { groupId, maxDepth } }) => {
-      if ((parseCount(depth?.text()) ?? 0) >= maxDepth) return `the queue has reached its maxDepth of ${maxDepth}`;
+    return states.map(({ schedule: { groupId, maxDepth }, queueDepth }) => {
+      if (queueDepth >= maxDepth) return `the queue has reached its maxDepth of ${maxDepth}`;
       const isBlocked = groupId !== undefined && blocked.includes(groupId);
       return isBlocked ? `a dead letter blocks the group ${JSON.stringify(groupOfId(groupId))}` : undefined;
     });
@@ -84,15 +92,25 @@ export class DueJobs {
   #plan(state: ScheduleState, now: number): Due | string {
     const store = this.#store;
     try {
-      const slots = timingSlots(timingIn(state.schedule.timing), this.#parse);
-      const lastAt = slots.newest(state.nextAt, now) ?? state.nextAt;
-      const nextAt = slots.next(lastAt) ?? NEVER;
+      const { lastAt, nextAt } = this.#timesOf(state, now);
       const { op } = jobOf(store, state, lastAt, 'due');
       return { state, nextAt, ops: [...storeOps(store, state.id, { ...state.schedule, lastAt }, nextAt), op] };
     } catch (error) {
       if (isQuorateError(error, 'INVALID_ARGUMENT')) return messageOf(error);
       throw error;
     }
+  }
+
+  /** Many schedules are due together because they share a rule, whose evaluation costs more than the transaction. */
+  #timesOf({ schedule: { timing }, nextAt: dueAt }: ScheduleState, now: number): DueTimes {
+    const key = JSON.stringify([timing, dueAt]);
+    const known = this.#times.get(key);
+    if (known !== undefined && known.lastAt <= now && now < known.nextAt) return known;
+    const slots = timingSlots(timingIn(timing), this.#parse);
+    const lastAt = slots.newest(dueAt, now) ?? dueAt;
+    const times = { lastAt, nextAt: slots.next(lastAt) ?? NEVER };
+    this.#times.set(key, times);
+    return times;
   }
 
   /** One schedule can fail a shared transaction, so each is then tried alone. */

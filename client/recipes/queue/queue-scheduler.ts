@@ -13,7 +13,7 @@ import { BATCH_SCHEDULES, DueJobs, type Outcome } from './due-jobs.js';
 import type { QueueStore } from './queue-store.js';
 
 /** The schedules that are tried at the same time. */
-const ROUND_SCHEDULES_MAX = 8 * BATCH_SCHEDULES;
+const ROUND_SCHEDULES_MAX = { due: 40 * BATCH_SCHEDULES, refused: 8 * BATCH_SCHEDULES } as const;
 /** The shortest time between two searches of all due times. */
 const SEARCH_MS_MIN = 100;
 /** The pause between tries of refused schedules. Nothing reports that a queue, a group or the store has room again. */
@@ -61,7 +61,7 @@ export class QueueScheduler {
     if (now >= this.#searchAt) this.#search(now);
     const isRetry = this.#refused.size > 0 && clock.now() >= this.#retryAt;
     if (isRetry) await this.#retryRefused();
-    if (this.#due.size > 0) await this.#try(takeFirst(this.#due));
+    if (this.#due.size > 0) await this.#try(takeFirst(this.#due, ROUND_SCHEDULES_MAX.due));
     else if (!isRetry) {
       const retryMs = this.#refused.size > 0 ? this.#retryAt - clock.now() : Infinity;
       return Math.max(1, Math.min(this.#searchAt - now, retryMs, SLEEP_MS_MAX));
@@ -81,7 +81,7 @@ export class QueueScheduler {
 
   /** Continues without a pause while any try succeeds, because the other schedules probably have the same obstacle. */
   async #retryRefused(): Promise<void> {
-    const ids = takeFirst(this.#refused);
+    const ids = takeFirst(this.#refused, ROUND_SCHEDULES_MAX.refused);
     await this.#try(ids);
     const areAllRefused = ids.every((id) => this.#refused.has(id));
     this.#retryAt = areAllRefused ? this.#worker.deps.clock.now() + RETRY_MS : 0;
@@ -184,11 +184,11 @@ export class QueueScheduler {
 }
 
 /** Removes and returns the schedules of one round. */
-function takeFirst(ids: Set<string>): readonly string[] {
+function takeFirst(ids: Set<string>, max: number): readonly string[] {
   const taken: string[] = [];
   for (const id of ids) {
     ids.delete(id);
-    if (taken.push(id) === ROUND_SCHEDULES_MAX) break;
+    if (taken.push(id) === max) break;
   }
   return taken;
 }

@@ -1,5 +1,6 @@
 /** Reads a queue's schedules with the counts of their jobs, and builds the operations that change them. */
 import { scheduledJobStart } from '#common/platform/scheduled-job-start.js';
+import { parseCount } from '#common/recipes/queue-groups.js';
 import {
   decodeSchedule,
   encodeSchedule,
@@ -26,6 +27,7 @@ export interface ScheduleState {
   /** Its jobs in all states, dead letters included. */
   readonly jobs: number;
   readonly deadLetters: number;
+  readonly queueDepth: number;
 }
 
 /** Returns the schedule in a key, or undefined if another program has written that key. */
@@ -54,14 +56,14 @@ export async function readSchedules(
     get(scheduleRange(store, id), { limit: 1 }),
     ...[keys.ids, keys.dead].map((directory) => get({ prefix: directory + jobStarts[at] }, { countOnly: true })),
   ]);
-  const { results } = await deps
-    .txn()
-    .then(...reads)
-    .commit(options);
+  const read = deps.txn().then(get(keys.depth), ...reads);
+  const [depth, ...results] = (await read.commit(options)).results;
+  const queueDepth = parseCount(depth?.text()) ?? 0;
   return jobStarts.flatMap((jobStart, at) => {
     const [found, ids, dead] = results.slice(3 * at, 3 * at + 3);
     const stored = found?.entries[0] && scheduleIn(store, found.entries[0]);
-    return stored === undefined ? [] : { ...stored, jobStart, jobs: ids?.count ?? 0, deadLetters: dead?.count ?? 0 };
+    if (stored === undefined) return [];
+    return { ...stored, jobStart, jobs: ids?.count ?? 0, deadLetters: dead?.count ?? 0, queueDepth };
   });
 }
 
