@@ -5,7 +5,8 @@ import { join, relative, resolve } from 'node:path';
 const root = resolve(import.meta.dirname, '../..');
 const generatedFolders = new Set(['node_modules', 'dist', 'api-docs', 'coverage']);
 /** The pages whose examples are complete programs. Earlier releases kept the SDK guides in `client/docs`. */
-const PAGES = /^((client\/)?docs\/.+|(examples\/|client\/)?README|ARCHITECTURE|CONTRIBUTING)\.md$/;
+const PAGES =
+  /^((client\/)?docs\/.+|(examples\/|client\/)?README|ARCHITECTURE|CONTRIBUTING|contributing\/recipe-contract)\.md$/;
 
 export interface DocBlock {
   /** The page's path and the block's position in it, such as `docs/overview.md 1`. */

@@ -299,7 +299,7 @@ describe('isLive stays true', () => {
 it.each([
   { how: 'obeys', hang: (signal: AbortSignal) => aborted(signal).then(() => signal.throwIfAborted()) },
   { how: 'ignores', hang: never },
-])("the guide's leader exports the other tenant if an upload hangs and $how its signal", async ({ hang }) => {
+])('the documented leader exports the other tenant if an upload hangs and $how its signal', async ({ hang }) => {
   const { cluster, a } = await setUp();
   const block = (await runnableBlocks()).find(({ code }) => code.includes('exportTenant')) ?? expect.unreachable();
   const { code } = await transform(block.code.replaceAll(/^import .*/gm, ''), { loader: 'ts' });
