@@ -17,6 +17,7 @@ import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { invalid } from '../../core/numbers.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { chunksOf } from '../../lib/chunks.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
@@ -182,9 +183,9 @@ export class Schedules {
     const keys = ScheduleKeys.of(name);
     const { entries } = await kv.list({ prefix: keys.prefix }, left());
     const deletes = recordRanges(entries, keys).map((range) => del(range));
-    for (let from = 0; from < deletes.length; from += DELETES_MAX) {
+    for (const chunk of chunksOf(deletes, DELETES_MAX)) {
       await txn()
-        .then(...deletes.slice(from, from + DELETES_MAX))
+        .then(...chunk)
         .commit(left());
     }
   }

@@ -5,6 +5,7 @@
 import { scheduledJobStart } from '#common/platform/scheduled-job-start.js';
 import { parseScheduledJobId, SCHEDULED_JOB_START, scheduleOfKey } from '#common/recipes/queue-schedules.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
+import { chunksOf } from '../../lib/chunks.js';
 import { warnEveryMinute } from '../../lib/logger.js';
 import { loadParser } from '../cron/rule-parser.js';
 import { TrustedTime } from '../cron/trusted-time.js';
@@ -96,10 +97,7 @@ export class QueueScheduler {
       const outcomes = await worker.send((options) => jobs.add(batch, options));
       for (const id of batch) this.#follow(id, outcomes.get(id));
     };
-    const batches = Array.from({ length: Math.ceil(ids.length / BATCH_SCHEDULES) }, (_, at) =>
-      ids.slice(at * BATCH_SCHEDULES, (at + 1) * BATCH_SCHEDULES),
-    );
-    await Promise.all(batches.map(tryBatch));
+    await Promise.all(chunksOf(ids, BATCH_SCHEDULES).map(tryBatch));
   }
 
   #follow(id: string, outcome: Outcome | undefined): void {

@@ -5,6 +5,7 @@
 import { decodeJob, FIRST_AHEAD_SLOT, formatSlot, slotOf, type StoredJob } from '#common/recipes/queue.js';
 import { del, get, type Op } from '../../api/txn.js';
 import type { WatchBatch } from '../../api/watch.js';
+import { chunksOf } from '../../lib/chunks.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { BATCH_OPS, lost, type Worker } from '../workers/worker.js';
@@ -176,8 +177,4 @@ export class QueueSlots {
 function arrivalOf(kv: KeyValue, arrivedAt: number): Arrival {
   const { key } = kv;
   return { slot: slotOf(key), key, kv, job: decodeJob(kv), arrivedAt };
-}
-
-function chunksOf(slots: readonly number[], size: number): readonly (readonly number[])[] {
-  return Array.from({ length: Math.ceil(slots.length / size) }, (_, at) => slots.slice(at * size, (at + 1) * size));
 }
