@@ -63,7 +63,7 @@ export class ConsoleTokens implements TokenScheme {
   }
 
   onLogout(token: string, auth: AuthView, listener: () => void): (() => void) | undefined {
-    const claims = token.startsWith(PREFIX) ? this.#verify(token, auth) : undefined;
+    const claims = this.#verify(token, auth);
     return claims && this.logins.onRevoked(claims.id, listener);
   }
 
@@ -85,7 +85,7 @@ export class ConsoleTokens implements TokenScheme {
    * one that is already revoked. Throws TOO_MANY_REQUESTS if this member has neither a record of the login nor room for it.
    */
   logOut(token: string, auth: AuthView, timeMs: number): boolean {
-    const claims = token.startsWith(PREFIX) ? this.#verify(token, auth) : undefined;
+    const claims = this.#verify(token, auth);
     // Before the first `auth enable`, the signing key is empty, so a signature proves nothing.
     if (claims === undefined || !auth.isEnabled) return false;
     const { id, caller } = claims;
@@ -111,7 +111,9 @@ export class ConsoleTokens implements TokenScheme {
     return isSinceStart ? timeMs + Math.min(this.#deps.ttlMs, UNRECORDED_MS) : undefined;
   }
 
+  /** Returns undefined unless `token` is a console token with a valid signature. */
   #verify(token: string, { settings }: AuthView): Claims | undefined {
+    if (!token.startsWith(PREFIX)) return undefined;
     const { envelope } = this.scheme;
     const body = token.slice(PREFIX.length);
     const signed = envelope === undefined ? body : envelope.open(body);
