@@ -58,7 +58,7 @@ export const workSets = listView(summaries, {
   },
 });
 
-/** What the screen of one set shows. */
+/** The data for the screen of one work set. */
 interface Contents {
   readonly prefix: string | undefined;
   readonly workers: readonly WorkSetWorker[];

@@ -72,8 +72,8 @@ export interface WorkSetDetails {
 
 const RECIPE = { noun: 'work set', missingNote: ', or it has no workers left', ...WORK_SET_LAYOUT };
 
-/** What a member knows of a work set beyond its keys. */
-interface Memory {
+/** The state of a work set that a member keeps in memory, because no key stores it. */
+interface Remembered {
   readonly isKnown: boolean;
   readonly prefix: string | undefined;
   readonly failing: StuckWork | undefined;
@@ -87,7 +87,7 @@ export const workSets: Recipe<WorkSetSummary> = {
   remembered: (admin) => readRememberedProblems(admin, ''),
   async read(scope, name) {
     const own = workSetPrefix(name);
-    const [{ workers, revision }, memory] = await Promise.all([readWorkers(scope, own), readMemory(scope, name)]);
+    const [{ workers, revision }, memory] = await Promise.all([readWorkers(scope, own), readRemembered(scope, name)]);
     const prefix = workers[0]?.prefix ?? memory.prefix;
     const at = { revision: BigInt(revision) };
     const count = async (under: string): Promise<number> =>
@@ -108,7 +108,10 @@ export const workSetDetails: Recipe<WorkSetDetails> = {
   ...RECIPE,
   async read(scope, name) {
     const own = workSetPrefix(name);
-    const [keys, memory] = await Promise.all([readSetKeys(scope, own, { limit: ITEMS_MAX }), readMemory(scope, name)]);
+    const [keys, memory] = await Promise.all([
+      readSetKeys(scope, own, { limit: ITEMS_MAX }),
+      readRemembered(scope, name),
+    ]);
     if (keys.workers.length + keys.owners.size + keys.failures.size === 0 && !memory.isKnown) return undefined;
     const prefix = keys.workers[0]?.prefix ?? memory.prefix;
     const stored = prefix === undefined ? undefined : await readItemKeys(scope, prefix, keys.revision);
@@ -134,7 +137,7 @@ export function workSetItem(text: string): Recipe<{ readonly name: string; reado
     ...RECIPE,
     async read(scope, name) {
       const own = workSetPrefix(name);
-      const [{ workers, revision }, memory] = await Promise.all([readWorkers(scope, own), readMemory(scope, name)]);
+      const [{ workers, revision }, memory] = await Promise.all([readWorkers(scope, own), readRemembered(scope, name)]);
       const prefix = workers[0]?.prefix ?? memory.prefix;
       const at = { revision: BigInt(revision) };
       const ids = new Set([itemId(Buffer.from(text)), text]);
@@ -178,7 +181,7 @@ function unreadableText(prefix: string | undefined): string {
   return `items without an owner are missing, because ${cause}`;
 }
 
-async function readMemory({ admin, namespace }: Scope, name: string): Promise<Memory> {
+async function readRemembered({ admin, namespace }: Scope, name: string): Promise<Remembered> {
   const problems = await readRememberedProblems(admin, namespace + workSetPrefix(name).slice(0, -1));
   const failing = problems.find(({ code }) => code === 'items-failing');
   return {
@@ -193,7 +196,7 @@ async function readMemory({ admin, namespace }: Scope, name: string): Promise<Me
 async function countFailures(
   scope: Scope,
   own: string,
-  memory: Memory,
+  memory: Remembered,
   at: ReadOptions,
 ): Promise<Readonly<Record<'failing' | 'invalid' | 'unstored', number>>> {
   const { count = 0, invalid } = memory.failing ?? {};
@@ -253,7 +256,7 @@ export function itemOf(
   id: string,
   entry: { readonly key: Buffer; readonly modRevision?: number } | undefined,
   keys: Pick<SetKeys, 'owners' | 'failures'>,
-  memory: Pick<Memory, 'items'>,
+  memory: Pick<Remembered, 'items'>,
 ): ItemInfo {
   const { token, worker } = keys.owners.get(id) ?? {};
   const remembered = memory.items.get(id);

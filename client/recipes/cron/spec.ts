@@ -166,8 +166,8 @@ export function policyFrom(options: Readonly<Partial<Record<keyof Policy, unknow
 }
 
 /**
- * Encodes a spec that replaces the text `previous`. An interval keeps the rule of that text. An instance that does not
- * support `every` then goes on with that rule, whereas it would overwrite a spec without a rule as unreadable.
+ * Encodes a spec. `previous` is the stored spec that it replaces. A spec with `every` keeps the `rule` of `previous`, because a
+ * client without support for `every` treats a spec that has no rule as unreadable, and overwrites it.
  */
 export function specText({ since, carried, ...spec }: StoredSpec, previous = ''): string {
   const { rule, timezone, dayFields } = parseJsonObject(previous);

@@ -1,6 +1,6 @@
 /**
- * Finds the failing and invalid items of a work set. The failures that its workers store are the source. The member adds only
- * what no worker can store: the failures that were deleted with a lease, and the items that kill their process.
+ * Finds the failing and invalid items of a work set. Most failures are keys that the workers have stored. The member tracks two
+ * further kinds in memory: failures whose keys were deleted with a worker's lease, and items that crash their process.
  */
 import { hasError, type ItemState, itemState } from '#common/recipes/item-state.js';
 import { decodeFailure, FAILURES, type ItemFailure, OWNERS, WORKERS } from '#common/recipes/sets.js';
@@ -47,8 +47,8 @@ export interface SetFailures {
 
 type Counts = Record<ItemState, number>;
 
-/** What the member knows of a set beyond its keys. */
-interface Memory {
+/** The state of a work set that this member keeps in memory, because no key stores it. */
+interface Remembered {
   readonly lost: ReadonlyMap<ByteString, LostFailure>;
   readonly killers: ReadonlyMap<ByteString, Failing>;
   readonly itemKeys: ForeignKeys | undefined;
@@ -105,7 +105,7 @@ export function failingItemsOf(state: WorkState, sources: FailureSources, set: R
 function readStored(
   state: WorkState,
   prefix: ByteString,
-  { lost, killers, itemKeys }: Memory,
+  { lost, killers, itemKeys }: Remembered,
 ): { readonly counts: Counts; readonly oldest: number; readonly lasting: readonly KeyValue[] } {
   const directory = prefix + FAILURES;
   const hasWorkers = countUnder(state, prefix + WORKERS) > 0;
