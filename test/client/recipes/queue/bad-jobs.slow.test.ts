@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Client, Job } from '../../../../client/index.js';
-import { errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
+import { silentLogger } from '../../../../client/lib/logger.js';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
 import { countCommands } from '../../fixture-internals.js';
 
 const queueOf = (client: Client) => client.queue('jobs', { value: z.number() });
@@ -200,5 +201,27 @@ describe('a hung job', () => {
     await cluster.advance(100);
     expect(jobs.map(({ value, signal }) => `${value} ${signal.aborted}`)).toEqual(['1 true', '4 false']);
     expect((await other.kv.get('queue/jobs/depth'))?.text()).toBe('1');
+  });
+
+  it.each([
+    ['cancel', 'a'],
+    ['release', 'a'],
+    ['cancelGroup', 'acme'],
+  ] as const)('causes no warning when `%s` ends its attempt', async (method, subject) => {
+    const { cluster, other } = await startWithClients();
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const consumer = await cluster.connect('consumer', { namespace: 'app/', logger });
+    const signals: AbortSignal[] = [];
+    await queueOf(other).add(1, { id: 'a', group: 'acme' });
+    void queueOf(consumer).process(async ({ signal }) => {
+      signals.push(signal);
+      await aborted(signal);
+      signal.throwIfAborted();
+    });
+    await cluster.advance(100);
+    await queueOf(other)[method](subject);
+    await cluster.advance(100);
+    expect([signals[0]?.aborted, warnings]).toEqual([true, []]);
   });
 });
