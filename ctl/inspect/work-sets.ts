@@ -81,7 +81,7 @@ interface Remembered {
   readonly items: ReadonlyMap<string, StuckItem>;
 }
 
-/** Reads no item. */
+/** Counts the items of a set without reading them. */
 export const workSets: Recipe<WorkSetSummary> = {
   ...RECIPE,
   remembered: (admin) => readRememberedProblems(admin, ''),

@@ -14,8 +14,8 @@ import type { Job } from './find-jobs.js';
 const RESIGNED_CHECK_MS = 1_000;
 
 /**
- * Campaigns and calls the method once per term, until `signal` aborts, the client closes, or the method rules out a retry. Unlike `lead` with `restart`, it never
- * rejects, and also campaigns again after `term.resign`.
+ * Campaigns and calls the method once per term, until `signal` aborts, the client closes, or the method rules out a retry.
+ * Unlike `lead` with `restart`, it never rejects, and also campaigns again after `term.resign`.
  */
 export async function campaign(
   client: Client,
