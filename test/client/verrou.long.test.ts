@@ -6,7 +6,7 @@ import { testCluster } from 'quorate/testing';
 import { assert as chai, describe, expect, it, onTestFinished } from 'vitest';
 import { quorateStore } from '../../examples/verrou-store.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
-import { isNightly } from '../harness/seed.js';
+import { needsNightly } from '../harness/requirements.js';
 
 /** These cases allow a lock to end at most 10 ms late, and a duration takes up to three ticks of 10 ms to start and end. */
 const TOO_STRICT = ['custom ttl should be used', 'extend extends the lock ttl'];
@@ -53,7 +53,7 @@ describe("Verrou's suite, on virtual time", () => {
 });
 
 // Several cases allow only 100 ms, so they need an idle machine.
-describe.runIf(isNightly && requirePeer('quorate'))("Verrou's suite, on real members", () => {
+describe.runIf(needsNightly() && requirePeer('quorate'))("Verrou's suite, on real members", () => {
   const cluster = useMembers('quorate', 3);
 
   it.each(TITLES)('%s', async (title) => {

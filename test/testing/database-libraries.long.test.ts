@@ -10,6 +10,7 @@ import { startCluster } from '../client/fixture.js';
 import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
 import { openPool } from '../client/integrations/fence/postgres-register.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
+import { needs } from '../harness/requirements.js';
 import { runs } from '../harness/seed.js';
 import { loadLibrary } from './installed-libraries.js';
 import { failureOf, finish, OPTIONS } from './instance-fixture.js';
@@ -112,7 +113,9 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
       expect(message).toMatch(/lost update[^]*the call at test\/testing\/database-libraries.cjs:\d+ < /);
     });
 
-    it.runIf(name !== 'ioredis')('runs a transaction in virtual time, and rolls it back at a kill', async () => {
+    const hasTransactions = needs('a library with SQL transactions', name !== 'ioredis');
+
+    it.runIf(hasTransactions)('runs a transaction in virtual time, and rolls it back at a kill', async () => {
       const { db: real, read, increment } = await started();
       const cluster = await startCluster(OPTIONS);
       const db = trackCalls(cluster, real);
@@ -125,7 +128,7 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
       expect([await read(db), cluster.now > 120_000]).toEqual([2, true]);
     });
 
-    it.runIf(name !== 'ioredis')('leaves no transaction open after kills and failed calls', async () => {
+    it.runIf(hasTransactions)('leaves no transaction open after kills and failed calls', async () => {
       const { db: real, read, write, increment } = await started();
       const scenario = async (cluster: TestCluster) => {
         const db = trackCalls(cluster, real);

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Pool, PoolConfig } from 'pg';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { isNightly } from '../../../harness/seed.js';
+import { needsNightly } from '../../../harness/requirements.js';
 import { QuorateError } from '../../../../client/index.js';
 import { createFeedCursors, createFences, fenced, postgresSink } from '../../../../client/integrations/fence/index.js';
 import { requireDatabase, useDatabase } from './databases.js';
@@ -136,7 +136,7 @@ describe.skipIf(!requireDatabase('postgres', 'pgbouncer'))('failover of a Postgr
     expect([await old.finish(), await same.finish()]).toEqual(['committed', 'committed']);
   });
 
-  it.runIf(isNightly)('evicts within a query_timeout below a second', async () => {
+  it.runIf(needsNightly())('evicts within a query_timeout below a second', async () => {
     const old = await hold(1);
     const next = start(2, { query_timeout: 900 });
     expect([await next.finish(), await old.finish()]).toMatchObject(['committed', TERMINATED]);
