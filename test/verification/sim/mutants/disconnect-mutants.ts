@@ -26,6 +26,7 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
           "const stream = epoch.split(PAIR_MARK)[1] ?? '';\n    const record = this.#newest.get(id) as NewestRenewal;\n    record.closed ??= stream;",
       },
       { file: 'node/lease/disconnects.ts', find: '=== newest.closed', replace: '=== record.closed' },
+      { file: 'node/lease/disconnects.ts', find: 'renewal: newest,', replace: 'renewal: record,' },
     ],
   },
   {

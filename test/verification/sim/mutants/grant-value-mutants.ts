@@ -16,7 +16,11 @@ export const GRANT_VALUE_MUTANTS: readonly Mutant[] = [
         find: 'this.#count += 1;',
         replace: 'this.#count += 1; Object.assign(request.keys, { early: grants.values(request, caller) });',
       },
-      { file: NOTICES, find: 'withGrantValues(grants,', replace: 'withGrantValues({ values: () => keys.early },' },
+      {
+        file: NOTICES,
+        find: 'withGrantValues(grants,',
+        replace: "withGrantValues({ values: () => Reflect.get(keys, 'early') },",
+      },
     ],
   },
   {

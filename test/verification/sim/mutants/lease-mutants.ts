@@ -117,7 +117,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         file: 'node/lease/leases.ts',
         find: '    this.#requests.add(request, deadline, waiter);',
         replace:
-          '    const known = this.#deps.state().leases.get(request.id);\n' +
+          '    const known = this.#deps.state().machine.leases.get(request.id);\n' +
           '    if (!request.renew || known === undefined) this.#requests.add(request, deadline, waiter);\n' +
           '    else waiter.answered({ ttlMs: known.ttlMs, leftMs: known.ttlMs });',
       },

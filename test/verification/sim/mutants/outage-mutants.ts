@@ -9,7 +9,13 @@ export const OUTAGE_MUTANTS: readonly FocusedMutant[] = [
     name: 'outage: lock at risk passes assertHeld',
     focus: outageWith({ outage: 'none', fault: 'isolated', hasSteal: false, returnsEarly: false }),
     hazard: 'An isolated holder works beside its successor.',
-    replacements: [{ file: 'client/api/lease.ts', find: 'throw this.isLapsed ?', replace: 'return this.isLapsed ?' }],
+    replacements: [
+      {
+        file: 'client/api/lease.ts',
+        find: 'throw this.isLapsed ? inGrace(this.id) : renewedLate(this.id);',
+        replace: 'return;',
+      },
+    ],
   },
   {
     name: 'outage: holder with both options relies on its TTL',

@@ -147,7 +147,13 @@ export const WORK_MUTANTS: readonly Mutant[] = [
       title: 'resumes at the cursor saved in its destination',
     },
     hazard: 'A sink gets a batch twice.',
-    replacements: [{ file: FEED, find: "if (typeof sink === 'function')", replace: 'if (true)' }],
+    replacements: [
+      {
+        file: FEED,
+        find: "if (typeof sink === 'function')",
+        replace: "if (typeof sink === 'function' || stored.revision >= 0)",
+      },
+    ],
   },
   {
     name: 'feed continues after a compaction',
