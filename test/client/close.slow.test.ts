@@ -395,4 +395,16 @@ describe('client.close', () => {
       await expect.poll(() => [clock.pending.size, transport.open.size], { timeout: 10_000 }).toEqual([0, 0]);
     });
   });
+
+  it('leaks no timer of a lost lease that waits for its lock-delay', async () => {
+    const clock = new CountingClock();
+    const transport = new SilenceableTransport(server.inProcess);
+    const client = await connect('m:1', { clock, transport, logger: silentLogger });
+    const lease = await client.lease.grant({ ttl: 60_000 });
+    await client.mutex(fresh()).acquire({ lease, lockDelay: 60_000 });
+    void lease.giveUp();
+    await client.close();
+    await new Promise(setImmediate);
+    expect(clock.pending.size).toBe(0);
+  });
 });

@@ -3,7 +3,7 @@
  * streams as in ../workload. A stream label that differs from the workload's makes the search slower, but not wrong.
  */
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
-import { longTail, streamOf } from '../../../../testing/virtual/draws.js';
+import { streamOf } from '../../../../testing/virtual/draws.js';
 import { hasExpiringLocks } from '../plan/draw-expiring-locks.js';
 import type { FaultKind, Plan } from '../plan/plan-types.js';
 import { drawCronMix } from '../workload/cron-mix.js';
@@ -53,13 +53,3 @@ export const busy: Condition = (plan) => kvMix(({ thinkMs }) => thinkMs <= 50 * 
 export const shortLog: Condition = (plan) => plan.snapshotCount <= 20 && plan.snapshotCatchUpEntries <= 10;
 export const fastElections: Condition = ({ electionMs }) => electionMs <= 1000;
 export const compactions = kvMix(({ actions }) => weightOf(actions, 'compact') >= 4);
-
-/** The leader accepts only a few uncommitted entries. This repeats the draws of `World.nodeOptions`. */
-export const smallProposalLimit: Condition = ({ seed }) => {
-  const random = streamOf(seed, 'options');
-  random.below(4);
-  const [, , uncommittedBytesMax = Infinity] = Array.from({ length: 3 }, () =>
-    random.below(2) === 0 ? Infinity : longTail(random, 0, 10_000),
-  );
-  return uncommittedBytesMax <= 300;
-};

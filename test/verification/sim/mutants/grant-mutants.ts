@@ -290,7 +290,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'time update subject to backpressure',
-    focus: NARROW.OVERLOADED_LEADER,
+    test: { file: 'test/server/raft/golden.test.ts', title: 'produces its recorded output' },
     hazard:
       "The leader's own entries are rejected like client writes, so dead holders keep their locks under overload.",
     replacements: [

@@ -185,6 +185,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'locks: revocation outlives close',
     focus: lockDrillWith({ fault: 'close', ...DELAYED_WORK }),
+    test: { file: 'test/client/close.slow.test.ts', title: 'leaks no timer of a lost lease' },
     hazard: 'A timer keeps the process alive after `close`.',
     replacements: [{ file: REVOKER, find: 'this.#closing.abort();', replace: '' }],
   },

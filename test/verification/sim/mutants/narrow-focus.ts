@@ -201,14 +201,6 @@ export const CONSECUTIVE_TOKENS = grants(
   is.faultsUpTo(1.5),
   is.grantMix((mix) => mix.locks === 1 && mix.holdMs <= 300 && mix.forgetPercent === 5),
 );
-/** With two voters, one slow link delays every commit. Frequent lease checkpoints then keep the proposal limit full. */
-export const OVERLOADED_LEADER = narrow(
-  GRANTS,
-  ({ voters, faults }) => voters === 2 && faults.slowLink !== undefined,
-  ({ seed }) => drawLeaseCheckpointMs(seed) === 150,
-  is.smallProposalLimit,
-  is.grantMix(({ lockDelaysMs }) => lockDelaysMs.length > 1),
-);
 export const OBSERVED_SNAPSHOTS = grants(
   is.strong('partitionSymmetric'),
   is.shortLog,
