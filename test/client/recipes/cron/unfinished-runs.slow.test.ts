@@ -164,8 +164,8 @@ describe('a cron instance that stops between the claim and the start of a run', 
 describe('a cron job that outlives its lock', () => {
   const options = { rule: '10 0 * * * *', timezone: 'UTC', retries: 1 };
 
-  async function loseLease(): Promise<void> {
-    await all.start('a', options, () => all.sleep(30_000));
+  async function loseLease(extra: Partial<CronOptions> = {}): Promise<void> {
+    await all.start('a', { ...options, ...extra }, () => all.sleep(30_000));
     await all.until(11);
     all.cluster.pause('a');
     await all.until(25);
@@ -174,11 +174,14 @@ describe('a cron job that outlives its lock', () => {
     expect(starts()).toEqual(['a 00:10 #1']);
   }
 
-  it('is retried by its own process only after it has returned', async () => {
-    await loseLease();
-    await all.until(43);
-    expect(starts()).toEqual(['a 00:10 #1', 'a 00:10 #2']);
-  });
+  it.each(['forbid', 'allow'] as const)(
+    'is retried by its own process only after it has returned: %s',
+    async (overlap) => {
+      await loseLease({ overlap });
+      await all.until(43);
+      expect(starts()).toEqual(['a 00:10 #1', 'a 00:10 #2']);
+    },
+  );
 
   it('is retried by another process at once', async () => {
     await loseLease();

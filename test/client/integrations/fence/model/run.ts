@@ -38,7 +38,10 @@ export async function runSeed(pool: Pool, seed: number): Promise<string[]> {
   } catch (error) {
     await pool.query('SELECT pg_terminate_backend(unnest($1::int[]))', [connections.map(({ pid }) => pid)]);
     for (const { transaction } of connections) transaction.discard();
-    throw new Error(`QUORATE_SEED=${seed}: ${messageOf(error)}\n${run.history.join('\n')}`, { cause: error });
+    const message = `QUORATE_SEED=${seed}: ${messageOf(error)}\n${run.history.join('\n')}`;
+    // Only a failed assertion counts as catching a mutant.
+    if (error instanceof assert.AssertionError) assert.fail(message);
+    throw new Error(message, { cause: error });
   }
   for (const { transaction } of connections) transaction.release();
   return run.events;
