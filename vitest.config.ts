@@ -35,24 +35,6 @@ const TOOL_TESTS = [
   'test/verification/sim/workload/faulty-watches',
 ].map((stem) => `${stem}.slow.test.ts`);
 
-/** The unit and slow tests of code that depends on the Node.js release, without their suffixes. */
-const NODE_API_TESTS = [
-  'test/server/http/**/*',
-  'test/client/secure-connections*',
-  'test/integration/grpc-js-server*',
-  'test/server/rpc/grpc-js/**/*',
-  'test/server/rpc/lease/disconnect*',
-  'test/server/engines/engine',
-  'test/server/host/young-generation*',
-  'test/integration/stream-ids*',
-  'test/integration/unix-sockets*',
-  'test/testing/library-calls*',
-  'test/testing/virtual-globals*',
-];
-/** QUORATE_NODE_APIS=1 limits the projects `unit` and `slow` to those tests. */
-const testsWith = (suffix: string): string[] =>
-  (process.env['QUORATE_NODE_APIS'] === '1' ? NODE_API_TESTS : ['test/**/*']).map((stem) => stem + suffix);
-
 /** Nightly runs search for races and measure latency, so each file gets the whole machine. */
 const longOptions = { fileParallelism: !isNightly, testTimeout: isNightly ? 3_000_000 : 600_000 };
 
@@ -76,7 +58,7 @@ export default defineConfig({
     // The workers share the cores, so these flags minimize the CPU time of garbage collection instead of its pauses.
     execArgv: ['--max-semi-space-size=32', '--min-semi-space-size=16', '--single-threaded-gc'],
     // Shares transformed modules between projects and runs. Otherwise each project transforms the same sources again.
-    experimental: { fsModuleCache: true },
+    fsModuleCache: true,
     // Tests of real processes often wait for timers, and one more worker uses that time. With two more, they are flaky.
     maxWorkers: availableParallelism() + 1,
     sequence: { sequencer: SlowestFirst },
@@ -89,8 +71,8 @@ export default defineConfig({
     testTimeout: isNightly ? 600_000 : 120_000,
     hookTimeout: 120_000,
     projects: [
-      { extends: true, test: { name: 'unit', include: testsWith('.test.ts'), exclude: [slowTests, longTests] } },
-      { extends: true, test: { name: 'slow', include: testsWith('.slow.test.ts'), exclude: isGate ? TOOL_TESTS : [] } },
+      { extends: true, test: { name: 'unit', include: ['test/**/*.test.ts'], exclude: [slowTests, longTests] } },
+      { extends: true, test: { name: 'slow', include: [slowTests], exclude: isGate ? TOOL_TESTS : [] } },
       {
         extends: true,
         test: { ...longOptions, name: 'long', include: [isGate ? gateTests : longTests], exclude: soakTests },

@@ -15,12 +15,11 @@ updates:
         dependency-type: development
         update-types: [minor, patch]
     ignore:
-      # The checkout has the oldest supported versions. nestjs-latest.long.test.ts tests the newest NestJS.
-      - dependency-name: "@nestjs/*"
-        update-types: [version-update:semver-major]
+      # The types follow the oldest supported Node.js.
       - dependency-name: "@types/node"
         update-types: [version-update:semver-major]
       - dependency-name: ioredis-5.8
+      - dependency-name: node-cron-4.6
 
   - package-ecosystem: github-actions
     directory: /

@@ -22,7 +22,7 @@ export async function bundleCommand(entry: string, command: string): Promise<rea
     logOverride: { 'empty-import-meta': 'error' },
     platform: 'node',
     format: 'cjs',
-    target: 'node20',
+    target: 'node26',
     plugins: [keepImportMeta(dirname(outfile))],
   });
   await writeFile(outfile, asLatin1(await readFile(outfile, 'utf8')));

@@ -8,13 +8,12 @@ case $program in
   coredns) package=coredns=1.8.4 folder=coredns-1.8 ;;
   kube-apiserver) package=kubernetes-server=1.34.3 folder=kubernetes-1.34 ;;
   nginx) package=nginx=1.30.0 folder=nginx-1.30 binary=sbin/nginx ;;
-  node) package=nodejs=26 folder=node-26 binary=bin/node ;;
-  *) echo "unknown program '$program': use actionlint, coredns, kube-apiserver, nginx or node" >&2 && exit 2 ;;
+  *) echo "unknown program '$program': use actionlint, coredns, kube-apiserver or nginx" >&2 && exit 2 ;;
 esac
 target=${XDG_CACHE_HOME:-$HOME/.cache}/quorate/$folder
 [ ! -x "$target/$program" ] || exit 0
 
-# nginx and Node.js need the shared libraries of their environments, which cannot be moved.
+# nginx needs the shared libraries of its environment, which cannot be moved.
 if [ -n "$binary" ]; then
   micromamba create --quiet --yes --prefix "$target" --channel conda-forge "$package"
   exec ln -s "$binary" "$target/$program"

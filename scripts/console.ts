@@ -28,7 +28,7 @@ export async function buildConsole(): Promise<readonly string[]> {
       outfile: join(target, 'api.cjs'),
       platform: 'node',
       format: 'cjs',
-      target: 'node20',
+      target: 'node26',
       // The API opens no connection, runs no schedule and starts no worker thread, so it never uses these.
       external: ['node-cron'],
       logOverride: { 'empty-import-meta': 'silent' },

@@ -5,14 +5,15 @@
  *                      side by side and import each other by relative paths. The two commands are bundled.
  *   dist/client/       The client. Most of its modules are merged into chunks.
  *   dist/console/      The web console, bundled.
- *   dist/cjs/          The same code as CommonJS, because Jest and older Node.js releases cannot `require` ES modules.
+ *   dist/cjs/          The same code as CommonJS, because Jest cannot `require` ES modules.
  *
  * client-package.ts then copies the package `@quorate/client` from dist/ to client/dist/package/.
  *
  * npm runs this as `prepare`, also when it installs from git. `npm ci --omit=dev` has no compiler and skips it.
  */
-import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, glob, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
@@ -31,7 +32,7 @@ const dist = join(root, 'dist');
 const cjs = join(dist, 'cjs');
 const CODE_FILE = /\.c?(js|ts)$/;
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
-const modulesOnly = ['leven', 'strip-json-comments'];
+const modulesOnly = ['cookie', 'leven', 'strip-json-comments'];
 /** Folders in a workspace's dist/ that are not compiled from that workspace. */
 const addedFolders = ['package', 'common'];
 
@@ -97,8 +98,9 @@ async function assembleCommonJs(folders: readonly string[]): Promise<void> {
   await writeFile(join(cjs, 'package.json'), '{ "type": "commonjs" }\n');
   for (const name of modulesOnly) {
     const source = join(root, 'node_modules', name);
-    await addCommonJsFile(join(source, 'index.js'), join(cjs, name, 'index.js'));
-    await cp(join(source, 'license'), join(cjs, name, 'license'));
+    await addCommonJsFile(fileURLToPath(import.meta.resolve(name)), join(cjs, name, 'index.js'));
+    for await (const file of glob('{license,LICENSE}', { cwd: source }))
+      await cp(join(source, file), join(cjs, name, file));
   }
 }
 
@@ -156,7 +158,7 @@ async function toCommonJs(code: string): Promise<string> {
   const output = await transform(code, {
     configFile: false,
     swcrc: false,
-    jsc: { parser: { syntax: 'ecmascript' }, target: 'es2023' },
+    jsc: { parser: { syntax: 'ecmascript' }, target: 'esnext' },
     module: { type: 'commonjs' },
   });
   return output.code;

@@ -3,7 +3,6 @@
  * process only through HostProcess and never exits, so tests can run it.
  */
 import { InvariantError } from '#common/assert.js';
-import { createDeferred } from '#common/deferred.js';
 import { ownVersion } from '#common/platform/package-root.js';
 import { ConfigError, loadConfig, type LoadedConfig, type ServerConfig } from './config/config.js';
 import { usage } from './config/usage.js';
@@ -78,7 +77,7 @@ function load(host: HostProcess): LoadedConfig | undefined {
 }
 
 async function runMember(host: HostProcess, logger: Logger, config: ServerConfig, start: StartServer) {
-  const ended = createDeferred<ExitReason>();
+  const ended = Promise.withResolvers<ExitReason>();
   const stopping = new AbortController();
   const fail = (error: unknown): void => {
     if (exitReasonForError(error) !== 'stopped') logger.error('fatal', { error });

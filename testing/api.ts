@@ -163,13 +163,7 @@ export interface TestCluster extends AsyncDisposable {
 
 /** A kind of random fault. `killClient` applies only to instances from `spawn`, which are then restarted. */
 export type FaultKind =
-  | 'pauseClient'
-  | 'isolateClient'
-  | 'dropReply'
-  | 'killClient'
-  | 'crashMember'
-  | 'pauseMember'
-  | 'partition';
+  'pauseClient' | 'isolateClient' | 'dropReply' | 'killClient' | 'crashMember' | 'pauseMember' | 'partition';
 
 /**
  * An event of a client at which a fault can start.

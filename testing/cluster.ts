@@ -431,12 +431,18 @@ export class VirtualCluster implements TestCluster {
       deploys: this.deploys.counts.get(name) ?? 0,
       hasVirtualGlobals: scope?.isVirtual ?? false,
       fail: (error) => this.fail(error),
-      onStep: onStep && ((step) => void (process.isReplaced || onStep(name, step))),
+      onStep:
+        onStep &&
+        ((step) => {
+          if (!process.isReplaced) onStep(name, step);
+        }),
       process: this.#newProcess(scope && ((callback) => scope.enter(process, callback))),
       isExplored: onEvent !== undefined,
       listenerFor: (address) =>
         onEvent &&
-        ((event) => void (isShadowed() || onEvent({ ...event, client: name, member: memberAt(address)?.name ?? '' }))),
+        ((event) => {
+          if (!isShadowed()) onEvent({ ...event, client: name, member: memberAt(address)?.name ?? '' });
+        }),
       memberAt: (address) => memberAt(address)?.serving,
       isCutOff: (address) =>
         [...this.#partitions.keys()].some((side) => side.has(name) !== side.has(memberAt(address)?.name ?? '')),

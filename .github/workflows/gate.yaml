@@ -14,11 +14,6 @@ concurrency:
 
 jobs:
   gate:
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
     uses: ./.github/workflows/tests.yaml
     with:
       tier: gate
-      node: ${{ matrix.node }}

@@ -13,13 +13,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { tier: all, node: 24 }
-          - { tier: all, node: 26 }
-          - { tier: nightly, node: 26 }
-          # The only job with RocksDB, the engine of the image.
-          - { tier: nightly, node: 20 }
+        tier: [all, nightly]
+        engine: [classic-level, rocksdb]
     uses: ./.github/workflows/tests.yaml
     with:
       tier: ${{ matrix.tier }}
-      node: ${{ matrix.node }}
+      engine: ${{ matrix.engine }}

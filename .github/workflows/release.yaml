@@ -45,12 +45,11 @@ jobs:
     needs: check
     strategy:
       matrix:
-        # Node.js 20 tests RocksDB, the engine of the image.
-        node: [20, 24, 26]
+        engine: [classic-level, rocksdb]
     uses: ./.github/workflows/tests.yaml
     with:
       tier: all
-      node: ${{ matrix.node }}
+      engine: ${{ matrix.engine }}
 
   # Each architecture builds on its own runner, because compiling RocksDB under emulation is slow.
   image:
@@ -130,7 +129,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       # Trusted publishing needs npm 11.5.1 or newer. npm 12 also keeps install scripts away from the job's credentials.
       - run: npm install --global npm@12.2.3

@@ -8,10 +8,10 @@ on:
         description: gate, all or nightly
         type: string
         required: true
-      node:
-        description: Major version of Node.js. Members use RocksDB on 20, which has a prebuilt binding, and otherwise classic-level.
-        type: number
-        default: 26
+      engine:
+        description: The storage engine of new members, classic-level or rocksdb
+        type: string
+        default: classic-level
 
 permissions:
   contents: read
@@ -26,7 +26,7 @@ jobs:
     timeout-minutes: ${{ inputs.tier == 'gate' && 45 || 180 }}
     # .ci/install needs root on Debian 12. The drills of `nightly` also create namespaces.
     container:
-      image: node:${{ inputs.node }}-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=1g ${{ inputs.tier == 'nightly' && '--privileged' || '' }}
     env:
       QUORATE_CI: "1"
@@ -43,21 +43,21 @@ jobs:
           init-shell: none
       # Git refuses a repository that another user owns.
       - run: chown -R root .
-      # Node.js 20 and 22 come with npm 10, and package-lock.json is written by npm 11.
-      - run: npm install --global npm@11.19.1
       - if: inputs.tier == 'gate'
         run: bash .ci/run
       - if: inputs.tier != 'gate'
         run: bash .ci/install "$TIER" && npm ci
+      - if: inputs.engine == 'rocksdb'
+        run: bash scripts/rocksdb.sh
       - if: inputs.tier == 'all'
         run: npm run test:all
       # The part `kubernetes` needs cgroup v1, and the runners have cgroup v2.
-      # The parts `rocksdb` and `benches` need RocksDB.
+      # The part `benches` needs RocksDB.
       - if: inputs.tier == 'nightly'
-        run: npm run test:nightly -- --skip kubernetes ${{ inputs.node != 20 && '--skip rocksdb --skip benches' || '' }}
+        run: npm run test:nightly -- --skip kubernetes ${{ inputs.engine != 'rocksdb' && '--skip benches' || '' }}
       - if: failure() && inputs.tier == 'nightly'
         uses: actions/upload-artifact@v4
         with:
-          name: nightly-node-${{ inputs.node }}
+          name: nightly-${{ inputs.engine }}
           path: .nightly
           include-hidden-files: true

@@ -79,8 +79,7 @@ export interface EntryReport<Key, Value> extends EntryList<Key, Value> {
 
 /** An item of {@link Keyspace.scan} with `invalid: 'report'`. */
 export type ScannedEntry<Key, Value> =
-  | { readonly kind: 'entry'; readonly entry: Entry<Key, Value> }
-  | ({ readonly kind: 'invalid' } & InvalidEntry);
+  { readonly kind: 'entry'; readonly entry: Entry<Key, Value> } | ({ readonly kind: 'invalid' } & InvalidEntry);
 
 /** The precondition of {@link Keyspace.compareAndSwap}: the key is absent, or was last modified at this revision. */
 export type EntryExpected = 'absent' | { readonly modRevision: Revision };

@@ -1,5 +1,4 @@
 import { setMaxListeners } from 'node:events';
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import { checkObject } from '../core/argument-types.js';
 import type { DisconnectOptions } from '../core/disconnect-options.js';
 import { describeTimeouts, type FailureSource, withLastFailure } from '../calls/timeout-errors.js';
@@ -103,10 +102,10 @@ export class Lease implements AsyncDisposable {
   #givenUpAt: number | undefined;
   /** The number of finished callbacks whose work is not recorded yet. */
   #unrecorded = 0;
-  #recorded: Deferred<void> | undefined;
+  #recorded: PromiseWithResolvers<void> | undefined;
   readonly #outage: OutageGrace | undefined;
   /** Resolves when the state may have changed. Set only while `whenDecided` waits. */
-  #changed: Deferred<void> | undefined;
+  #changed: PromiseWithResolvers<void> | undefined;
 
   /** @internal */
   constructor(args: LeaseArgs) {
@@ -237,7 +236,7 @@ export class Lease implements AsyncDisposable {
     checkOptions('whenHeld', options, CALL_OPTIONS);
     const left = timeLeft(deps.clock, options);
     while (this.state === 'atRisk') {
-      this.#changed ??= createDeferred();
+      this.#changed ??= Promise.withResolvers();
       const detail = `the cluster has not confirmed lease ${this.id}`;
       await withTimeout(deps.clock, left(), this.#changed.promise, detail).catch((error: unknown) => {
         throw withLastFailure(error, deps);
@@ -315,7 +314,9 @@ export class Lease implements AsyncDisposable {
 
   /** @internal Resolves when the work that an outage has left unrecorded is recorded. Undefined if there is none. */
   get recording(): Promise<void> | undefined {
-    return this.#wasLostInOutage && this.#unrecorded > 0 ? (this.#recorded ??= createDeferred()).promise : undefined;
+    return this.#wasLostInOutage && this.#unrecorded > 0
+      ? (this.#recorded ??= Promise.withResolvers()).promise
+      : undefined;
   }
 
   /**
@@ -440,7 +441,7 @@ export class Leases {
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     const outage = outageGraceMs === undefined ? undefined : { ms: outageGraceMs, isStored: granted.hasOutageGrace };
     if (outage?.isStored === false) warnOnce(this.#deps.logger, NO_OUTAGE_GRACE_WARNING, NO_OUTAGE_GRACE_WARNING);
-    const bound = createDeferred<void>();
+    const bound = Promise.withResolvers<void>();
     const report = (event: LeaseEvent): void => this.#onEvent(event, pooled?.isUnused());
     const atRisk = { kind: 'leaseAtRisk', lease: id, ...(outageGraceMs && { outageGraceMs }) } as const;
     const unboundWarning = outage === undefined ? UNBOUND_WARNING : UNBOUND_IN_GRACE_WARNING;

@@ -13,8 +13,7 @@ import type { RevokerDeps } from './lease-revoker.js';
 
 /** Identifies a lock by its acquire request, or a job or partition by its keys. */
 export type Held =
-  | Required<Pick<AwaitFields, 'attempt' | 'name' | 'change' | 'token'>>
-  | { readonly guards: readonly Guard[] };
+  Required<Pick<AwaitFields, 'attempt' | 'name' | 'change' | 'token'>> | { readonly guards: readonly Guard[] };
 
 /** A lock, job or partition on a lease. */
 export type Holding = Held & {

@@ -10,8 +10,7 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 
 /** The result of a schema validation: the parsed value, or the issues found. */
 export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** One validation failure, with the path to the offending property. */
 export interface SchemaIssue {

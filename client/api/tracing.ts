@@ -3,7 +3,7 @@
  * `quorate:retry`, `quorate:lease`, `quorate:history`, `quorate:watch` and `quorate:work`. For `quorate:grant`, see grant-trace.ts.
  * Messages contain no keys or values.
  */
-import { channel, tracingChannel } from 'node:diagnostics_channel';
+import { type Channel, channel, tracingChannel } from 'node:diagnostics_channel';
 import type { Caller, CallOptions, Writes } from '../calls/caller.js';
 import type { Revision } from '../core/ids.js';
 import { checkedTraceparent } from '../core/trace-context.js';
@@ -57,12 +57,12 @@ export interface WorkTrace {
   readonly outcome: string | undefined;
 }
 
-const requests = tracingChannel<unknown, RequestTrace>('quorate:request');
-export const retryChannel = channel('quorate:retry');
-export const connectionChannel = channel('quorate:connection');
-export const dropChannel = channel('quorate:drop');
-export const leaseChannel = channel('quorate:lease');
-export const historyChannel = channel('quorate:history');
+const requests = tracingChannel<RequestTrace>('quorate:request');
+export const retryChannel: Channel<unknown> = channel('quorate:retry');
+export const connectionChannel: Channel<unknown> = channel('quorate:connection');
+export const dropChannel: Channel<unknown> = channel('quorate:drop');
+export const leaseChannel: Channel<unknown> = channel('quorate:lease');
+export const historyChannel: Channel<unknown> = channel('quorate:history');
 const watches = channel('quorate:watch');
 const work = channel('quorate:work');
 

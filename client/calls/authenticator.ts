@@ -1,5 +1,4 @@
 /** Obtains an auth token with a user name and password, and replaces the token when a member rejects it. */
-import { createDeferred } from '#common/deferred.js';
 import { HEARTBEAT_MS } from '#common/heartbeats.js';
 import { PATIENCE_MS } from '../core/connection-policy.js';
 import { QuorateError } from '../core/quorate-error.js';
@@ -123,7 +122,7 @@ export class Authenticator implements Tokens {
     const last = endpoint === undefined ? this.#rejection : undefined;
     if (last?.tried === JSON.stringify(candidates) && this.#clock.now() < last.retryAt) throw last.error;
     const connections = this.#connections;
-    const done = createDeferred<string | undefined>();
+    const done = Promise.withResolvers<string | undefined>();
     const startedAt = this.#clock.now();
     const tried = new Set<ManagedConnection>();
     const timer = new PatientTimer(this.#clock, () => {

@@ -1,5 +1,4 @@
 /** The Caller of `createClient`. It holds calls until the first connection is open, and then forwards them in order. */
-import { createDeferred } from '#common/deferred.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { QuorateError, unsupportedByEtcd } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
@@ -28,7 +27,7 @@ export class DeferredCaller implements ClientCaller, Writes {
   readonly #options: DeferredOptions;
   readonly #held = new Set<HeldCall>();
   /** Resolves when the first attempt to connect has failed, or the held calls are sent. */
-  readonly #attempted = createDeferred<void>();
+  readonly #attempted = Promise.withResolvers<void>();
   #caller: ClientCaller | undefined;
   #isExactlyOnce = true;
   /** Why the latest attempt to connect failed. */

@@ -1,5 +1,4 @@
 /** Runs asynchronous tasks one at a time per name, in FIFO order. Tasks with different names run concurrently. */
-import { createDeferred } from '#common/deferred.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { CallOptions } from './caller.js';
@@ -38,7 +37,7 @@ export class KeyedQueue {
         detail: `at most ${this.#waitingMax} calls can be queued`,
       });
     }
-    const { promise, resolve: begin } = createDeferred<void>();
+    const { promise, resolve: begin } = Promise.withResolvers<void>();
     queue.add(begin);
     this.#waiting += 1;
     try {

@@ -1,5 +1,4 @@
 /** Tracks the calls of a Caller from admission until they settle. */
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
@@ -22,7 +21,7 @@ export class PendingCalls<Call extends PendingCall> {
   readonly #options: CallerOptions;
   readonly #deadlines: Deadlines<Call>;
   #count = 0;
-  #idle: Deferred<void> | undefined;
+  #idle: PromiseWithResolvers<void> | undefined;
 
   constructor(options: CallerOptions, onExpired: (call: Call) => void) {
     this.#options = options;
@@ -83,7 +82,7 @@ export class PendingCalls<Call extends PendingCall> {
 
   /** Resolves when the last pending call settles, or after `timeoutMs`. At least one call must be pending. */
   drained(timeoutMs: number): Promise<unknown> {
-    this.#idle ??= createDeferred();
+    this.#idle ??= Promise.withResolvers();
     return waitAtMost(this.#options.clock, timeoutMs, this.#idle.promise);
   }
 

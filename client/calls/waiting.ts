@@ -3,7 +3,6 @@ import { backoffMs } from '../core/backoff.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
-import { CallSignal } from '../lib/call-signal.js';
 import { onAbort } from '../lib/on-abort.js';
 import { onSettled } from '../lib/on-settled.js';
 import type { Random } from '../lib/random.js';
@@ -93,10 +92,10 @@ export async function withLinkedSignal<Result>(
   signals: readonly (AbortSignal | undefined)[],
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  const own = new CallSignal();
+  const own = new AbortController();
   const forgets = [...new Set(signals)].map((signal) => onAbort(signal, () => own.abort(signal?.reason)));
   try {
-    return await work(own);
+    return await work(own.signal);
   } finally {
     for (const forget of forgets) forget();
   }

@@ -67,9 +67,7 @@ export type OwnershipEvent = 'stop' | 'loss' | 'removal';
  * - `earlyReturn`: the callback has returned after it has seen its stop, and has not committed a result.
  */
 export type CallbackEvent =
-  | OwnershipEvent
-  | ('progress' | 'stall' | 'hang' | 'stopTimeout' | 'overrun')
-  | ('return' | 'earlyReturn' | 'throw');
+  OwnershipEvent | ('progress' | 'stall' | 'hang' | 'stopTimeout' | 'overrun') | ('return' | 'earlyReturn' | 'throw');
 
 /**
  * - `beginStop`: observe whether the callback sees the stop, and start its `stopTimeout`.

@@ -37,14 +37,7 @@ const ADDRESSES_MAX = 1_000;
  * - `congested`: the member is serving, but bulk data on the connection could delay this stream's keepalives.
  */
 export type LinkState =
-  | 'serving'
-  | 'congested'
-  | 'stopping'
-  | 'overdue'
-  | 'lagging'
-  | 'opening'
-  | 'leaderless'
-  | 'silent';
+  'serving' | 'congested' | 'stopping' | 'overdue' | 'lagging' | 'opening' | 'leaderless' | 'silent';
 
 /** The states of a connection, best first. An `idle` one is established and has no stream that shows more. */
 const HEALTHS = ['serving', 'idle', 'handshaking', 'connecting', 'resolving', 'failing', 'unusable'] as const;

@@ -362,7 +362,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   }
 
   #takeFrom(queue: Queue<Entry>, room: number, hasRoom: () => boolean, send: (entry: Entry) => void): void {
-    for (let left = room; left > 0 && hasRoom(); ) {
+    for (let left = room; left > 0 && hasRoom();) {
       const entry = queue.shift();
       if (entry === undefined) break;
       if (entry.place === 'over') continue;

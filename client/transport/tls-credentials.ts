@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
+import { readCertificates, readPrivateKey } from '#common/platform/pem.js';
 import { identityProblem } from '#common/platform/server-identity.js';
 import { handshake } from '#common/platform/dialer.js';
 import { BoundedMap } from '../lib/bounded-map.js';
@@ -35,14 +35,9 @@ export class TlsMaterialError extends Error {
 
 type Part = 'ca' | 'cert' | 'key';
 
-interface Parsed {
-  readonly context: SecureContext;
-  readonly warning: string | undefined;
-}
-
 const PARSED_MAX = 16;
 /** The parsed certificates and keys by the hash of their content. Parsing takes more CPU time than a handshake. */
-const parsedByHash = new BoundedMap<string, Parsed>(PARSED_MAX);
+const parsedByHash = new BoundedMap<string, SecureContext>(PARSED_MAX);
 
 /** Loads the certificates and key that all connections of a client use. Invalid new files do not replace valid ones. */
 export class TlsMaterial {
@@ -51,7 +46,6 @@ export class TlsMaterial {
   #last: SecureContext | undefined;
   /** The last load error, remembered so that a repeated error is logged only once. */
   #problem = '';
-  #caWarning: string | undefined;
 
   constructor(tls: TlsOptions, logger: Logger) {
     this.tls = tls;
@@ -61,9 +55,7 @@ export class TlsMaterial {
   /** Reloads the TLS files. If they are invalid, returns the last valid context, or throws if there is none. */
   async read(): Promise<SecureContext> {
     try {
-      const { context, warning } = await load(this.tls);
-      if (warning !== undefined && warning !== this.#caWarning) this.#logger.warn(warning);
-      [this.#last, this.#caWarning] = [context, warning];
+      this.#last = await load(this.tls);
       this.#problem = '';
     } catch (error) {
       if (this.#last === undefined) throw error;
@@ -88,20 +80,19 @@ export class TlsMaterial {
   }
 }
 
-async function load(tls: TlsOptions): Promise<Parsed> {
+async function load(tls: TlsOptions): Promise<SecureContext> {
   const contents = await Promise.all([readPart(tls, 'ca'), readPart(tls, 'cert'), readPart(tls, 'key')]);
   const hash = contents.map((content) => content && createHash('sha256').update(content).digest('hex')).join();
   const known = parsedByHash.get(hash);
   if (known !== undefined) return known;
   const [caBytes, certBytes, keyBytes] = contents;
-  const ca = caBytes && checked(tls, 'ca', () => readCertificates(caBytes));
+  const ca = caBytes && checked(tls, 'ca', () => readCertificates(caBytes).pem);
   const cert = certBytes && checked(tls, 'cert', () => readCertificates(certBytes).pem);
   const key = keyBytes && checked(tls, 'key', () => readPrivateKey(keyBytes).pem);
-  const context = createSecureContext({ ca: ca?.pem, allowPartialTrustChain: ca !== undefined, cert, key });
-  const parsed = { context, warning: ca && trustAnchorWarning(ca) };
+  const context = createSecureContext({ ca, allowPartialTrustChain: ca !== undefined, cert, key });
   // Without files there is nothing to parse, and an application may still replace the default CAs of Node.js.
-  if (contents.some((content) => content !== undefined)) parsedByHash.set(hash, parsed);
-  return parsed;
+  if (contents.some((content) => content !== undefined)) parsedByHash.set(hash, context);
+  return context;
 }
 
 /** Reads the file that the option `${name}File` names, or else the option `name`. */

@@ -12,11 +12,7 @@ import type { ResponseReader } from './response-reader.js';
  * - `{ maxStalenessMs }`: served by any member from state that is at most this many milliseconds old.
  */
 export type Consistency =
-  | 'linearizable'
-  | 'session'
-  | 'serializable'
-  | { readonly revision: Revision }
-  | { readonly maxStalenessMs: number };
+  'linearizable' | 'session' | 'serializable' | { readonly revision: Revision } | { readonly maxStalenessMs: number };
 
 /** The type of a request on the wire, as request traces report it. */
 export type RequestKind =

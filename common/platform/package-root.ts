@@ -11,7 +11,7 @@ export interface PackageRoot {
 
 /** Returns the nearest package above a module. Skips a package.json without a name, which only sets the module format. */
 export function findPackageRoot(moduleUrl: string): PackageRoot | undefined {
-  for (let folder = new URL('.', moduleUrl); ; ) {
+  for (let folder = new URL('.', moduleUrl); ;) {
     const { name, version } = readManifest(folder);
     if (typeof name === 'string') {
       const isWorkspace = name.startsWith('@quorate/');

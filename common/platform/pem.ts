@@ -3,7 +3,6 @@
  * indented, or that starts on the last line of the previous block.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { createSecureContext, type SecureContext } from 'node:tls';
 import { decodeSavedText } from '../saved-text.js';
 
 export interface PemBlock {
@@ -58,25 +57,6 @@ export function readPrivateKey(bytes: Uint8Array): PemKey {
   const [pem] = pemBlocks(bytes, /PRIVATE KEY$/).map(strictPem);
   if (pem === undefined) throw new Error(`holds no private key in PEM${formatHint(bytes)}`);
   return { pem, key: parsed('the private key', () => createPrivateKey(pem)) };
-}
-
-/** Whether a secure context can treat every CA certificate as a trust anchor, as Go does, and not only the self-signed ones. */
-export function supportsPartialChains({ context }: SecureContext = createSecureContext({ ca: [] })): boolean {
-  return 'setAllowPartialTrustChain' in context;
-}
-
-/** Returns a warning if a CA bundle has a certificate without its issuer, and this Node.js therefore cannot trust it. */
-export function trustAnchorWarning(
-  { all }: PemCertificates,
-  isSupported = supportsPartialChains(),
-): string | undefined {
-  if (isSupported) return undefined;
-  const orphan = all.find((certificate) => !all.some((issuer) => certificate.checkIssued(issuer)));
-  if (orphan === undefined) return undefined;
-  return (
-    `Node.js ${process.versions.node} cannot trust the CA certificate ${JSON.stringify(orphan.subject)} without its root ` +
-    'certificate: add the root to the CA file, or use Node.js 20.18, 22.9 or newer'
-  );
 }
 
 function strictPem({ label, der }: PemBlock): string {

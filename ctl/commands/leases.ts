@@ -60,8 +60,9 @@ export const show: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const lease = await readLease(admin, parseLeaseId('LEASE', args[0] ?? ''));
   if (lease.remainingSeconds < 0) throw noLease(lease.id);
+  const addresses = await allAddresses(await cluster());
   const [renewals, grants] = await Promise.all([
-    readRenewals(admin, [lease.id], await allAddresses(await cluster())),
+    readRenewals(admin, [lease.id], addresses),
     listQueues({ admin, namespace: '' }, false).catch(ignoreUnimplemented),
   ]);
   const renewal = renewals.get(lease.id);

@@ -88,7 +88,7 @@ export function readGrants(admin: Admin, range = ALL_NAMES, serializable = false
 
 async function readAllPages(admin: Admin, first: Partial<GrantDescribeRequest>, namespace = ''): Promise<Grants> {
   const queues: Queue[] = [];
-  for (let request = first; ; ) {
+  for (let request = first; ;) {
     const page = await readGrantPage(admin, request, namespace);
     for (const queue of page.queues) queues.push(queue);
     if (page.next === undefined) return { queues, member: page.member };

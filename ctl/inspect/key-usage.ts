@@ -52,7 +52,7 @@ export async function readUsage(
   const request = { ...options, prefix: Buffer.concat([Buffer.from(namespace), prefix]) };
   let groups: Group[] = [];
   let total = NO_SIZE;
-  for (let fromKey: Buffer = Buffer.alloc(0); ; ) {
+  for (let fromKey: Buffer = Buffer.alloc(0); ;) {
     const answer = await admin.rpc
       .read(KeyspaceDefinition, 'usage', { ...request, fromKey })
       .catch(ignoreUnimplemented);

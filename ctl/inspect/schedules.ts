@@ -138,7 +138,7 @@ async function* namesIn({ admin }: ClusterAccess, namespace: string): AsyncGener
   const directory = Buffer.from(SCHEDULE_LAYOUT.directory);
   // A listing silently omits what the user may not read, but a count is denied.
   await readRange(admin, prefixRange(directory), { namespace, countOnly: true });
-  for (let from: Buffer | undefined = directory; from !== undefined; ) {
+  for (let from: Buffer | undefined = directory; from !== undefined;) {
     const page: Listing = await listDir({ admin, namespace }, directory, false, { from, limit: PAGE_NAMES });
     yield* page.children.map(({ path }) => scheduleOf(path.toString()) ?? '').filter(isScheduleName);
     from = page.next;

@@ -34,7 +34,7 @@ const ZERO_WIDTH = /\p{Mn}|\p{Me}|\p{Cf}/u;
 
 /**
  * Returns the width in terminal cells: two for ideographs and emoji, zero for combining marks. The package string-width
- * is 20 times slower on non-ASCII text, and takes seconds for one value of 100 KB on Node.js 20.
+ * is 20 times slower on non-ASCII text.
  */
 function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;

@@ -4,7 +4,7 @@
 #
 # Compiling RocksDB takes about ten minutes on two cores. `--build-arg ENGINE=classic-level` builds an image without it.
 # For a reproducible release build, pin both base images by digest.
-ARG NODE_IMAGE=node:24-trixie-slim
+ARG NODE_IMAGE=node:26-trixie-slim
 ARG BASE_IMAGE=debian:trixie-slim
 
 FROM $NODE_IMAGE AS engine
@@ -32,6 +32,8 @@ FROM $NODE_IMAGE AS node
 # The final stage has no npm, no compiler and no RUN. The layers that change most often come last.
 FROM $BASE_IMAGE
 COPY --from=node /usr/local/bin/node /usr/local/bin/node
+# Node.js needs this library, and the base image lacks it.
+COPY --from=node /usr/lib/*-linux-gnu/libatomic.so.1 /usr/lib/
 COPY --from=engine /engine/node_modules /usr/lib/quorate/node_modules
 COPY --from=modules /build/node_modules /usr/lib/quorate/node_modules
 COPY --from=code /build/package.json /build/LICENSE /usr/lib/quorate/

@@ -3,10 +3,10 @@
  * which would otherwise delay requests.
  */
 import { on } from 'node:events';
+import { Worker } from 'node:worker_threads';
 import type { BackupHead } from './worker.js';
 import type { Logger } from '../lib/logger.js';
 import { QuorateError } from '../lib/quorate-error.js';
-import { startWorker } from '../host/start-worker.js';
 import { EngineError } from '../storage/engine/engine.js';
 import type { BackupSource } from '../storage/etcd-snapshot/backup.js';
 import type { BackupReader } from '../storage/member-store.js';
@@ -24,7 +24,7 @@ export async function openThreadedBackup(
   onCorruption: (corruption: Error) => void = () => undefined,
 ): Promise<BackupReader | undefined> {
   const file = new URL('./worker.js', import.meta.url);
-  const worker = startWorker(file, { workerData: source, execArgv: [] });
+  const worker = new Worker(file, { workerData: source, execArgv: [] });
   worker.unref();
   const messages = on(worker, 'message');
   const next = async <T>(): Promise<T> => {

@@ -1,7 +1,6 @@
 /** Startup step 1: opens the data directory. If it is empty, the member first bootstraps or joins a cluster. */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createDeferred } from '#common/deferred.js';
 import { openThreadedBackup } from '../backup/open-backup.js';
 import type { ServerConfig } from '../config/config.js';
 import { type Clock, systemClock, yieldToEventLoop } from '../lib/clock.js';
@@ -44,7 +43,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   const { engine, identityFile, discardData, restartCheck } = disk;
   const deps = { certificates: certificates.peer, peerPort, resolveSrv, readScale, discardData, signal, clock, logger };
   const { identity, bootstrap } = await bootstrapOrJoin(config, engine.name, identityFile, deps);
-  const corruption = createDeferred<Error>();
+  const corruption = Promise.withResolvers<Error>();
   const store = await openMemberStore({
     engine,
     identityFile,

@@ -4,7 +4,6 @@
  * Afterwards, neither cluster is known to be the wrong one, so the member only reports a second cluster that dials it,
  * or a member with the data from before this cluster's bootstrap.
  */
-import { createDeferred } from '#common/deferred.js';
 import { DATA_LEFT_BEHIND, formatFinding } from '#common/member-findings.js';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
@@ -40,7 +39,7 @@ export class SplitGuard {
   readonly #deps: SplitGuardDeps;
   readonly #own: NamedPeer;
   readonly #probes: PeerProbes;
-  readonly #conflict = createDeferred<FatalError>();
+  readonly #conflict = Promise.withResolvers<FatalError>();
   #guard: ClusterGuard | undefined;
   /** Returns the cluster's members. Set only while the guard runs. */
   #members: (() => readonly MemberInfo[]) | undefined;

@@ -1,5 +1,4 @@
 /** Startup step 4: reports health, and shuts the member down on request, on removal or after a fatal error. */
-import { createDeferred } from '#common/deferred.js';
 import type { ExitReason } from '../host/exit-codes.js';
 import type { RunningServer } from '../host/running-server.js';
 import { type Clock, systemClock, waitAtMost } from '../lib/clock.js';
@@ -26,7 +25,7 @@ export function supervise(
   { certificates, probes, page, clock, logger }: StartContext,
 ): RunningServer {
   const scrubber = new Scrubber({ store, clock, logger });
-  const done = createDeferred<ExitReason>();
+  const done = Promise.withResolvers<ExitReason>();
   probes.serve(page.measured(health));
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   let stopping: Promise<void> | undefined;

@@ -5,7 +5,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { createDeferred } from '#common/deferred.js';
 import { type ExitReason, exitCodes } from '../host/exit-codes.js';
 import type { Clock } from '../lib/clock.js';
 import { holdsMember } from '../storage/data-dir/data-directory.js';
@@ -33,7 +32,7 @@ export class DevCluster {
   readonly #running = new Map<DevMember, ChildProcess>();
   /** The members that have reported a leader. */
   readonly #serving = new Set<DevMember>();
-  readonly #ended = createDeferred<ExitReason>();
+  readonly #ended = Promise.withResolvers<ExitReason>();
   /** Whether the cluster has yet to bootstrap, which needs all members. */
   readonly #isNew: boolean;
   #state: 'starting' | 'ready' | 'stopping' = 'starting';

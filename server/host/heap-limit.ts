@@ -7,6 +7,9 @@ import type { Advisory } from '../lib/advisory.js';
 const MIB = 1024 * 1024;
 /** The young generation takes three times the size of a semi-space. */
 export const SEMI_SPACES = 3;
+/** By default, the old generation is this many times as large as a semi-space, until that reaches SEMI_BYTES_MAX. */
+const OLD_PER_SEMI = 32;
+const SEMI_BYTES_MAX = 64 * MIB;
 /** What a busy member needs beside a full heap, mostly for the storage engine. The chart's NOTES.txt repeats the figure. */
 export const OFF_HEAP_MIB = 190;
 /** The smallest recommended memory limit of a container. */
@@ -21,7 +24,6 @@ export interface HeapSettings {
   readonly options: string;
   /** The memory of the machine, or of the container if that is less. */
   readonly memoryBytes: number;
-  readonly nodeMajor: number;
 }
 
 /** Returns NODE_OPTIONS, followed by the options of the `node` command. */
@@ -35,22 +37,19 @@ export function heapLimitBytes(): number {
     totalBytes: getHeapStatistics().heap_size_limit,
     options: `${workerOption} ${nodeOptions()}`,
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
-    nodeMajor: Number.parseInt(process.versions.node, 10),
   });
 }
 
-export function heapLimitOf({ totalBytes, options, memoryBytes, nodeMajor }: HeapSettings): number {
+export function heapLimitOf({ totalBytes, options, memoryBytes }: HeapSettings): number {
   const last = (name: string): number =>
     Number([...options.replaceAll('_', '-').matchAll(new RegExp(`--${name}[= ]([\\d.]+)`, 'g'))].at(-1)?.[1] ?? 0);
-  // By default, a semi-space is a fixed fraction of the old generation, up to a maximum. Node.js 24 raised both.
-  const [semiBytesMax, oldPerSemi] = nodeMajor < 24 ? [16 * MIB, 128] : [64 * MIB, 32];
   const semiBytes = last('max-semi-space-size') * MIB;
   const givenBytes = (last('max-old-space-size-percentage') / 100) * memoryBytes || last('max-old-space-size') * MIB;
   // A program may change NODE_OPTIONS for its child processes, so an option counts only if V8's total agrees with it.
   const youngBytes = totalBytes - givenBytes;
-  if (givenBytes > 0 && youngBytes > 0 && youngBytes <= 2 * SEMI_SPACES * (semiBytes || semiBytesMax))
+  if (givenBytes > 0 && youngBytes > 0 && youngBytes <= 2 * SEMI_SPACES * (semiBytes || SEMI_BYTES_MAX))
     return Math.floor(givenBytes);
-  const usualSemiBytes = Math.min(semiBytesMax, totalBytes / (oldPerSemi + SEMI_SPACES));
+  const usualSemiBytes = Math.min(SEMI_BYTES_MAX, totalBytes / (OLD_PER_SEMI + SEMI_SPACES));
   return Math.floor(totalBytes - SEMI_SPACES * (semiBytes || usualSemiBytes));
 }
 

@@ -1,7 +1,7 @@
 /**
  * Keeps V8's young generation in proportion to a small heap. `--max-old-space-size` does not shrink it, and V8 runs full
- * garbage collections without a break while a semi-space exceeds half of the free heap. On Node.js 24 and 26, that
- * triples the CPU time of a member with a half-full heap of 96 MiB.
+ * garbage collections without a break while a semi-space exceeds half of the free heap. That triples the CPU time
+ * of a member with a half-full heap of 96 MiB.
  */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';

@@ -18,7 +18,7 @@ import { restApi, type RestApiDeps } from './rest/rest-api.js';
 import { type Exchange, createExchange, reply, replyInternalError, replyAndDiscardRequest } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
 import { pipelined } from './pipelining.js';
-import { exchangeOn, isWebSocket, ONLY_WEBSOCKETS, putBack } from './upgrades.js';
+import { exchangeOn, isWebSocket } from './upgrades.js';
 
 export interface ClientHttpDeps extends RestApiDeps {
   /** The probe and metrics routes, which every HTTP port serves. */
@@ -68,7 +68,7 @@ export class ClientHttp {
       // No overall timeout, because streams last indefinitely. `bodyOf` times out non-streaming bodies.
       requestTimeout: 0,
       connectionsCheckingInterval: CHECK_MS,
-      ...ONLY_WEBSOCKETS,
+      shouldUpgradeCallback: isWebSocket,
     });
     const take = pipelined(
       (exchange) => this.#take(exchange),
@@ -121,11 +121,6 @@ export class ClientHttp {
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    if (!isWebSocket(request)) {
-      putBack(request, socket, head);
-      this.#server.emit('connection', socket);
-      return;
-    }
     const refusal = this.#refusalOf(request);
     if (refusal !== undefined) {
       this.#refuse(exchangeOn(request, socket), refusal);

@@ -1,4 +1,3 @@
-import { createDeferred } from '#common/deferred.js';
 import { QuorateError } from './quorate-error.js';
 
 /** Returns the signal's abort reason if it is a QuorateError, and a CANCELED error otherwise. */
@@ -9,7 +8,7 @@ export function abortError({ reason }: AbortSignal): QuorateError {
 /** Waits for `work`, or rejects with `abortError` if `signal` aborts first. The abort does not stop `work`. */
 export async function orAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
-  const aborted = createDeferred<never>();
+  const aborted = Promise.withResolvers<never>();
   const abort = (): void => aborted.reject(abortError(signal));
   if (signal.aborted) abort();
   else signal.addEventListener('abort', abort);

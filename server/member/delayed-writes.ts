@@ -2,7 +2,6 @@
  * Holds the writes that wait for a permission check, and the later writes of their sessions. A write that overtook an
  * earlier one of its session would fail with SEQUENCE_GAP. The limit on requests in flight bounds the number of writes.
  */
-import { createDeferred } from '#common/deferred.js';
 import { QuorateError } from '../lib/quorate-error.js';
 
 export interface PendingWrite<T> {
@@ -26,7 +25,7 @@ export class DelayedWrites {
 
   /** Calls `propose` once `allowed` has resolved, and all earlier writes of `session` are proposed or have failed. */
   add<T>(session: number | undefined, allowed: Promise<void>, propose: () => PendingWrite<T>): PendingWrite<T> {
-    const { promise, resolve, reject } = createDeferred<T>();
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
     const queue = (session === undefined ? undefined : this.#queues.get(session)) ?? new Set();
     let proposed: PendingWrite<T> | undefined;
     const start = (): void => {

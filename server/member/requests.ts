@@ -3,7 +3,6 @@
  * deadline, and picks error codes that distinguish a definite failure from an unknown outcome.
  */
 import { InvariantError } from '#common/assert.js';
-import { createDeferred } from '#common/deferred.js';
 import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Origin } from '../node/codec/logged-command.js';
@@ -233,7 +232,7 @@ class ResultWaiter<T> implements ProposalWaiter {
   readonly #requests: Requests;
   readonly #caller: Caller;
   readonly #answer: (applied: Applied) => Maybe<T>;
-  readonly #answered = createDeferred<T>();
+  readonly #answered = Promise.withResolvers<T>();
 
   constructor(requests: Requests, deadline: number, caller: Caller, answer: (applied: Applied) => Maybe<T>) {
     this.#requests = requests;

@@ -9,7 +9,7 @@ export const SLICE_ITEMS = 2_000;
 /** Iterates over the names in `range`. The iterator stays valid while locks change or a snapshot replaces `grants`. */
 export function* lockNames(grants: () => GrantView, range: KeyRange): Generator<ByteString> {
   const end = isSingleKey(range) ? `${range.key}\0` : exclusiveEnd(range);
-  for (let from = range.key; ; ) {
+  for (let from = range.key; ;) {
     const names = grants().names(from, end, SLICE_ITEMS);
     yield* names;
     if (names.length < SLICE_ITEMS) return;

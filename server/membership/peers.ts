@@ -1,5 +1,4 @@
 /** Keeps the peer connections in step with the cluster membership, and detects this member's own removal. */
-import { createDeferred } from '#common/deferred.js';
 import { memberIdOf } from '../config/cluster-ids.js';
 import type { InitialMember, ServerConfig } from '../config/config.js';
 import type { Clock } from '../lib/clock.js';
@@ -42,7 +41,7 @@ export interface PeersDeps {
 export class Peers {
   readonly transport: GrpcPeerTransport;
   readonly #deps: PeersDeps;
-  readonly #removed = createDeferred<void>();
+  readonly #removed = Promise.withResolvers<void>();
   #machine: () => StateMachine;
   #admit: (applicant: NamedPeer) => Promise<void> = () => Promise.reject(new QuorateError('NO_LEADER'));
   #hasLeader: () => boolean = () => false;

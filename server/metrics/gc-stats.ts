@@ -1,5 +1,5 @@
 /** Measures garbage collection pauses and the heap usage after each full collection. */
-import { constants, PerformanceObserver } from 'node:perf_hooks';
+import { constants, type PerformanceNodeEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { HeapAccount } from '../lib/heap-account.js';
@@ -20,7 +20,7 @@ export class GcStats {
   readonly #heap: HeapAccount;
   #keptBytes: number | undefined;
   readonly #observer = new PerformanceObserver((list) => {
-    for (const { detail, duration } of list.getEntries()) this.#add(detail, duration);
+    for (const { detail, duration } of list.getEntries() as PerformanceNodeEntry[]) this.#add(detail, duration);
   });
 
   constructor(heap: HeapAccount) {

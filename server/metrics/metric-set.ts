@@ -1,8 +1,8 @@
 /**
  * A registry of metrics whose values are read from their source at scrape time. Scraping changes no state, so any
- * number of scrapers see the same values. prom-client rejects duplicate names and formats the text.
+ * number of scrapers see the same values. The registry rejects duplicate names and formats the text.
  */
-import { type Metric, Registry } from 'prom-client';
+import { type Metric, Registry } from '@prometheus-io/client';
 import type { Histogram } from '../stats/histogram.js';
 
 type Labels = Readonly<Record<string, string>>;
@@ -73,7 +73,7 @@ export class MetricSet {
   }
 
   #add(name: string, help: string, type: Type, read: () => readonly Sample[] | Promise<readonly Sample[]>): void {
-    // prom-client's metric classes keep their own counts. Its registry needs only this subset of their interface.
+    // The library's metric classes keep their own counts. Its registry needs only this subset of their interface.
     const metric = { name, help, type, get: async () => ({ name, help, type, values: await read() }) };
     this.#registry.registerMetric(metric as unknown as Metric);
   }

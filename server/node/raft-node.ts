@@ -3,7 +3,6 @@
  * proposals to the core, and executes each Ready in the order that raft/ready.ts specifies. One iteration of its loop
  * handles all input since the previous iteration.
  */
-import { createDeferred } from '#common/deferred.js';
 import type { ClientPresence } from '../lib/client-presence.js';
 import { FLOOR_LEVEL } from '../lib/feature-level.js';
 import { USUAL_BUDGET } from '../lib/memory-budget.js';
@@ -67,7 +66,7 @@ export class RaftNode implements PeerReceiver {
   readonly #router: ProposalRouter;
   readonly admission: WriteAdmission | undefined;
   readonly #snapshots: Snapshots;
-  readonly #fatal = createDeferred<Fatal>();
+  readonly #fatal = Promise.withResolvers<Fatal>();
   readonly #listeners: { readonly applied: (events: readonly Event[]) => void; readonly reloaded: () => void }[] = [];
   readonly stateListeners = new StateListeners();
   readonly #scheduler: Scheduler;

@@ -37,8 +37,7 @@ import type { Ready } from './ready.js';
 import type { ConfState, EntryId, HardState, LogIndex, Message, NodeId, Role, SnapshotMeta, Term } from './types.js';
 
 export type ProposeResult =
-  | { readonly ok: true; readonly id: EntryId }
-  | { readonly ok: false; readonly reason: ProposeRefusal };
+  { readonly ok: true; readonly id: EntryId } | { readonly ok: false; readonly reason: ProposeRefusal };
 
 export type ProposeRefusal =
   | 'notLeader'

@@ -1,9 +1,9 @@
 /** Hashes passwords with scrypt and signs tokens with HMAC-SHA-256, using node:crypto. */
 import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } from 'node:crypto';
 import { createRequire } from 'node:module';
+import { Worker } from 'node:worker_threads';
 import { isBcrypt } from '../lib/bcrypt-hash.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
-import { startWorker } from '../host/start-worker.js';
 import type { Secrets } from '../member/auth/secrets.js';
 
 /** scrypt parameters: about 60 ms and 32 MiB per password. Each hash stores them, so they can be raised later. */
@@ -82,7 +82,7 @@ const BCRYPT_SCRIPT = `
 function matchesBcrypt(password: string, hash: string): Promise<boolean> {
   const library = createRequire(import.meta.url).resolve('bcryptjs');
   return new Promise((resolve, reject) => {
-    const worker = startWorker(BCRYPT_SCRIPT, { eval: true, execArgv: [], workerData: { library, password, hash } });
+    const worker = new Worker(BCRYPT_SCRIPT, { eval: true, execArgv: [], workerData: { library, password, hash } });
     worker.once('message', resolve);
     worker.once('error', reject);
   });

@@ -1,9 +1,8 @@
 /**
- * Chooses the storage engine at startup, without opening or changing anything. Importing RocksDB's prebuilt binding on
- * an unsupported Node.js version aborts the process and cannot be caught, so this file decides whether the binding can
- * load without importing it.
+ * Chooses the storage engine at startup, without opening or changing anything. Importing RocksDB's prebuilt binding
+ * aborts the process and cannot be caught, so this file checks for a compiled binding without importing it.
  */
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { ClassicLevelEngine } from './engine/classic-level-engine.js';
@@ -14,28 +13,15 @@ import { DataDirectoryError } from './storage-errors.js';
 
 export type ProductionEngine = Exclude<EngineName, 'memory'>;
 
-/** The platform facts that the choice of engine depends on. Tests pass fake ones. */
+/** The installed files that the choice of engine depends on. Tests pass fake ones. */
 export interface EngineHost {
-  readonly platform: string;
-  readonly arch: string;
-  /** In the format of `process.versions.node`, such as "20.20.2". */
-  readonly nodeVersion: string;
-  readonly isMusl: boolean;
   /** The directory of the `rocksdb` package, or undefined if it is not installed. */
   readonly rocksdbFolder: string | undefined;
   listFiles(folder: string): readonly string[];
 }
 
 export function thisHost(): EngineHost {
-  return {
-    platform: process.platform,
-    arch: process.arch,
-    nodeVersion: process.versions.node,
-    // The binding's loader uses the same check to pick a prebuilt binary.
-    isMusl: existsSync('/etc/alpine-release'),
-    rocksdbFolder: rocksdbFolder(),
-    listFiles,
-  };
+  return { rocksdbFolder: rocksdbFolder(), listFiles };
 }
 
 export interface EngineChoice {
@@ -65,7 +51,7 @@ export function chooseEngine(
       ? { engine: 'rocksdb', reason: 'the default' }
       : { engine: 'classic-level', reason: `the default here, because ${obstacle}` };
   }
-  if (wanted === 'rocksdb' && obstacle !== undefined) throw cannotLoad(obstacle, createdBy, host);
+  if (wanted === 'rocksdb' && obstacle !== undefined) throw cannotLoad(obstacle, createdBy);
   return { engine: wanted, reason: requested === 'auto' ? 'it created the data directory' : 'it was requested' };
 }
 
@@ -77,37 +63,8 @@ export function createEngine(engine: ProductionEngine, location: string, options
 /** Returns the reason why RocksDB cannot load on this host, or undefined if it can. */
 export function rocksdbRefusal(host: EngineHost): string | undefined {
   if (host.rocksdbFolder === undefined) return 'the package rocksdb is not installed';
-  // A binding that was built from source runs on every Node.js version from 18 on.
-  if (host.listFiles(join(host.rocksdbFolder, 'build', 'Release')).some(isBinding)) return undefined;
-  const refusal = prebuiltRefusal(host);
-  if (refusal !== undefined) return refusal;
-  if (!host.listFiles(join(host.rocksdbFolder, 'prebuilds', 'linux-x64')).some(isBinding)) {
-    return 'the package rocksdb has no binding for this platform';
-  }
-  return undefined;
-}
-
-/** Returns the reason why the prebuilt binding does not suit this host, or undefined if it does. */
-function prebuiltRefusal(host: EngineHost): string | undefined {
-  const { platform, arch } = host;
-  if (platform !== 'linux' || arch !== 'x64' || host.isMusl) {
-    const here = `${platform}-${arch}${host.isMusl ? ' with musl' : ''}`;
-    return `RocksDB's prebuilt binding is for linux-x64 with glibc and this is ${here}`;
-  }
-  if (!isTestedNode(host.nodeVersion)) {
-    return `RocksDB's prebuilt binding runs on Node.js 20.15 to 20.x and this is ${host.nodeVersion}`;
-  }
-  return undefined;
-}
-
-/** Whether this Node.js version can load RocksDB's prebuilt binding. 20.12 and all versions from 21 on abort. */
-function isTestedNode(version: string): boolean {
-  const [major = 0, minor = 0] = version.split('.').map(Number);
-  return major === 20 && minor >= 15;
-}
-
-function isBinding(file: string): boolean {
-  return file.endsWith('.node');
+  const files = host.listFiles(join(host.rocksdbFolder, 'build', 'Release'));
+  return files.some((file) => file.endsWith('.node')) ? undefined : 'the package rocksdb is not compiled';
 }
 
 function rocksdbFolder(): string | undefined {
@@ -126,17 +83,14 @@ function listFiles(folder: string): readonly string[] {
   }
 }
 
-/** Without install scripts, every npm release only unpacks the package, which includes the prebuilt binding. */
+/** The package's own install script fails, because it compiles without the flags below. */
 const INSTALL_COMMAND = 'npm install rocksdb@5.2.1 --ignore-scripts';
 /** The sources predate C++20, and rely on standard headers that included <cstdint> before GCC 13. */
 const COMPILE_COMMAND =
   "CXXFLAGS='-std=gnu++17 -include cstdint -w' npm explore rocksdb -- node-gyp rebuild --jobs=max";
 
-function cannotLoad(obstacle: string, createdBy: ProductionEngine | undefined, host: EngineHost): EngineError {
-  const steps =
-    prebuiltRefusal(host) === undefined
-      ? `run \`${INSTALL_COMMAND}\``
-      : `install g++, make and python3, then run \`${INSTALL_COMMAND}\` and \`${COMPILE_COMMAND}\``;
+function cannotLoad(obstacle: string, createdBy: ProductionEngine | undefined): EngineError {
+  const steps = `install g++, make and python3, then run \`${INSTALL_COMMAND}\` and \`${COMPILE_COMMAND}\``;
   const remedy = `To get RocksDB, ${steps} in the project that contains Quorate. For a global installation, add \
 --global after npm`;
   const message =

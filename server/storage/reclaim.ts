@@ -13,7 +13,7 @@ const SLICE_ENTRIES = 1_000;
  * the records, because a key range does not show how many bytes it holds.
  */
 export async function compactInParts(engine: Engine, { gte, lt }: KeyRange, partBytes = PART_BYTES): Promise<void> {
-  for (let from: Buffer | undefined = gte; from !== undefined; ) {
+  for (let from: Buffer | undefined = gte; from !== undefined;) {
     const end: Buffer | undefined = await endOfPart(engine, { gte: from, lt }, partBytes);
     await engine.compactRange({ gte: from, lt: end ?? lt });
     from = end;
@@ -25,7 +25,7 @@ async function endOfPart(engine: Engine, range: KeyRange, partBytes: number): Pr
   // The iterator must be closed before the compaction, because it keeps the old table files from being deleted.
   const iterator = engine.iterate(range);
   try {
-    for (let bytes = 0; ; ) {
+    for (let bytes = 0; ;) {
       const pairs = await iterator.next(SLICE_ENTRIES);
       const last = pairs.at(-1);
       if (last === undefined) return undefined;

@@ -3,7 +3,6 @@
  * go unnoticed until the next restart, when the peers' copies may be corrupt too. A member that finds corruption must
  * stop, and its next start reports how to recover.
  */
-import { createDeferred } from '#common/deferred.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { MemberStore } from './member-store.js';
@@ -22,7 +21,7 @@ export interface ScrubberDeps {
 
 export class Scrubber {
   readonly #deps: ScrubberDeps;
-  readonly #corruption = createDeferred<unknown>();
+  readonly #corruption = Promise.withResolvers<unknown>();
   #timer: Timer | undefined;
   #endPause: ((reason: Error) => void) | undefined;
   #isStopped = false;

@@ -63,13 +63,7 @@ export class SnapshotError extends CodedError<SnapshotErrorCode> {
 }
 
 export type BackupErrorCode =
-  | 'UNREADABLE'
-  | 'NO_CHECKSUM'
-  | 'BAD_CHECKSUM'
-  | 'DAMAGED'
-  | 'NEWER_RELEASE'
-  | 'TOO_LARGE'
-  | 'OUTDATED';
+  'UNREADABLE' | 'NO_CHECKSUM' | 'BAD_CHECKSUM' | 'DAMAGED' | 'NEWER_RELEASE' | 'TOO_LARGE' | 'OUTDATED';
 
 /** A backup file cannot be restored. */
 export class BackupError extends CodedError<BackupErrorCode> {

@@ -6,7 +6,6 @@ import { type BigIntStats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { ConnectionOptions, SecureContext, Server, TLSSocket } from 'node:tls';
 import { X509Certificate } from 'node:crypto';
-import { supportsPartialChains } from '#common/platform/pem.js';
 import { identityProblem } from '#common/platform/server-identity.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -67,7 +66,7 @@ export class Certificates {
     this.#polledFingerprint = this.#loadedFingerprint;
     this.#revocations = new Revocations(deps.settings, deps.logger);
     this.#revocations.load();
-    this.#credentials = this.#read();
+    this.#credentials = readCredentials(this.settings);
     const settings = dialSettings({ ...deps.settings, crlFile: '' });
     this.#dialing = settings && new Certificates({ ...deps, settings, generated: undefined });
     this.#dialing?.onChange(() => this.#checkAdvertised());
@@ -161,13 +160,6 @@ export class Certificates {
     return isRenewed ? generations.at(-1) : firstToExpire;
   }
 
-  #read(): Credentials {
-    const credentials = readCredentials(this.settings);
-    const { caWarning } = credentials;
-    if (caWarning !== undefined) this.#deps.logger.warn(caWarning, { trustedCaFile: this.settings.trustedCaFile });
-    return credentials;
-  }
-
   #schedulePoll(): void {
     this.#timer = this.#deps.clock.setTimer(() => void this.#poll(), POLL_MS);
   }
@@ -230,7 +222,7 @@ export class Certificates {
    * has expired or is not valid yet.
    */
   #nextCredentials(): Credentials {
-    const next = this.#read();
+    const next = readCredentials(this.settings);
     const now = this.#deps.clock.wallTime();
     const problem = dateProblem(next.certificate, now);
     if (problem === undefined || dateProblem(this.#credentials.certificate, now) !== undefined) return next;
@@ -298,7 +290,7 @@ export function useCertificates(server: Server, certificates: Certificates): voi
     server.setSecureContext(options);
     // tls.Server drops `allowPartialTrustChain` when it creates its context, and has no public way to reach that context.
     const { _sharedCreds: created } = server as Server & { readonly _sharedCreds: SecureContext };
-    if (options.allowPartialTrustChain !== true || !supportsPartialChains(created)) return;
+    if (options.allowPartialTrustChain !== true) return;
     (created.context as { setAllowPartialTrustChain(): void }).setAllowPartialTrustChain();
   };
   update();

@@ -2,7 +2,7 @@
 import { constants, type X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
+import { readCertificates, readPrivateKey } from '#common/platform/pem.js';
 import { revokedSerials } from './revocation-list.js';
 import type { TlsSettings } from './tls-settings.js';
 
@@ -19,8 +19,6 @@ export interface Credentials {
   readonly authorities: readonly X509Certificate[];
   /** The first to expire among `certificate` and its CAs in the configured PEM files. The chain expires with it. */
   readonly firstToExpire: X509Certificate | undefined;
-  /** A warning, set if the CA file has a certificate without its issuer, which this Node.js version cannot trust. */
-  readonly caWarning: string | undefined;
 }
 
 /** The fields of TlsSettings that are file paths. */
@@ -72,9 +70,8 @@ export function readCredentials(settings: TlsSettings): Credentials {
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
   const firstToExpire = certificate && chainOf(certificate, [...chain, ...authorities]).toSorted(byExpiry)[0];
-  const caWarning = ca && trustAnchorWarning(ca);
   const context = contextOf(options, settings);
-  return { options, context, certificate, chain, generations, authorities, firstToExpire, caWarning };
+  return { options, context, certificate, chain, generations, authorities, firstToExpire };
 }
 
 /** Reads the revocation list of one port, if it has one. Throws CertificateError if the list is unusable. */

@@ -142,7 +142,7 @@ export class WatchHub {
 
   /** Delivers the events of one applied entry. They must be whole revisions that follow the last one without a gap. */
   publish(events: readonly Event[]): void {
-    for (let at = 0; at < events.length; ) {
+    for (let at = 0; at < events.length;) {
       const revision = events[at]?.revision.main;
       let end = at + 1;
       while (end < events.length && events[end]?.revision.main === revision) end += 1;

@@ -10,7 +10,10 @@ const ANY = { '~standard': { version: 1, vendor: 'test', validate: (value: unkno
 async function start(options: { readonly timeout?: number } = {}) {
   const cluster = await startCluster();
   const [warnings, errors]: [string[], unknown[]] = [[], []];
-  const warn = (message: string, error: unknown): void => void [warnings.push(message), errors.push(error)];
+  const warn = (message: string, error: unknown): void => {
+    warnings.push(message);
+    errors.push(error);
+  };
   const client = await cluster.connect('a', { ...options, logger: { ...silentLogger, warn } });
   return { cluster, client, warnings, errors };
 }

@@ -25,7 +25,7 @@ export function compileProgram(source: string): string {
     banner: { js: "const require = (await import('node:module')).createRequire(import.meta.url);" },
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
   });
   renameSync(outfile, program);
   compiled.add(program);

@@ -80,7 +80,9 @@ describe.runIf(requireDatabase('postgres') && requirePeer('quorate'))('the conne
   it('follows the table, and stores each message once while an instance is killed', async () => {
     const pool = openPool(postgres());
     const client = await connect(members().endpoints);
-    onTestFinished(async () => void (await Promise.all([pool.end(), client.close()])));
+    onTestFinished(async () => {
+      await Promise.all([pool.end(), client.close()]);
+    });
     const connectors = workSet(client, 'connectors', { prefix: 'tenants/', value: Tenant });
     const states = async () => (await connectors.list()).map(({ key, state }) => `${key} ${state}`);
     const owners = async () => new Set((await connectors.list()).flatMap(({ owner }) => owner ?? [])).size;

@@ -6,7 +6,6 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { Pool } from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
-import { createDeferred } from '../../common/deferred.js';
 import { startGateway } from '../../examples/connectors/gateway.js';
 import { startReports } from '../../examples/connectors/reports.js';
 import { runConnectors } from '../../examples/connectors/service.js';
@@ -42,7 +41,7 @@ describe('the connectors example', () => {
     const cluster = await startCluster({ virtualGlobals: true });
     const admin = await cluster.connect('admin');
     const rowsOf = (url: string) => ({ rows: [{ key: 'tenants/acme', json: JSON.stringify({ url, paused: true }) }] });
-    const slowResult = createDeferred<object>();
+    const slowResult = Promise.withResolvers<object>();
     const start = (name: string, query: () => Promise<object>) =>
       cluster.spawn(name, (client) => runConnectors(asBuilt(client), { query } as unknown as Pool, never));
     start('a', () => slowResult.promise);

@@ -53,7 +53,10 @@ describe.runIf(requirePeer('etcd 3.4', 'quorate'))('a process with a client from
       await expect.poll(() => program.logTail()).toBe('connecting');
       for (const spec of specs) {
         const member = await startMember(server, spec);
-        onTestFinished(async () => void (member.signal('SIGKILL'), await member.exited));
+        onTestFinished(async () => {
+          member.signal('SIGKILL');
+          await member.exited;
+        });
       }
       expect([await program.exited, program.logTail()]).toEqual([
         { code: 0, signal: null },

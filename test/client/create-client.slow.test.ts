@@ -46,7 +46,11 @@ function create(options: CreateClientOptions = {}): Client {
         callback();
       }, ms);
       timers.add(timer);
-      return { cancel: () => void (timers.delete(timer) && timer.cancel()) };
+      return {
+        cancel: () => {
+          if (timers.delete(timer)) timer.cancel();
+        },
+      };
     },
   };
   return createClient({ ...settings, clock, logger, ...options });

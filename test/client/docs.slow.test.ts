@@ -9,9 +9,7 @@ import { markdownFiles, runnableBlocks } from './doc-blocks.js';
 const root = resolve(import.meta.dirname, '../..');
 
 type OptionName =
-  | Exclude<keyof ConnectOptions, keyof PlainOptions>
-  | `tls.${keyof TlsOptions}`
-  | `auth.${keyof FileCredentials}`;
+  Exclude<keyof ConnectOptions, keyof PlainOptions> | `tls.${keyof TlsOptions}` | `auth.${keyof FileCredentials}`;
 
 /** The compiler rejects this object when an option is added or removed, so it cannot go out of date. */
 const connectOptions: Readonly<Record<OptionName, true>> = {

@@ -132,7 +132,12 @@ async function openWriters(kind: WriterKind, behind: readonly string[]): Promise
   const numbers = Array.from({ length: writerCount }, (_, number) => number);
   if (kind === 'naive') {
     const writers = numbers.map(() => new NaiveWriter(behind));
-    return { writers, close: async () => void (await Promise.all(writers.map((writer) => writer.close()))) };
+    return {
+      writers,
+      close: async () => {
+        await Promise.all(writers.map((writer) => writer.close()));
+      },
+    };
   }
   const reader = await connect(behind);
   const writers = await Promise.all(numbers.map((number) => SdkWriter.open(behind, reader, `writer-${number}`)));

@@ -77,7 +77,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     await unpackPackage(await pack(project), project);
     await cp(join(root, 'examples'), project, { recursive: true });
     // One example runs through tsx, as examples/README.md describes. The others start faster when compiled once.
-    await build({ entryPoints: [join(project, '*.ts')], outdir: project, target: 'node20' });
+    await build({ entryPoints: [join(project, '*.ts')], outdir: project, target: 'node26' });
   }, 600_000);
 
   it('migration-lock: one of five instances runs each migration, and all see the final schema', async (context) => {
@@ -154,7 +154,9 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     expect(programs.flatMap(({ lines }) => lines.filter((line) => line.includes('charges first')))).toHaveLength(1);
   });
 
-  it.sequential("leader-address: all instances see the leader's address, and the new one after a kill", async (context) => {
+  it("leader-address: all instances see the leader's address, and the new one after a kill", {
+    concurrent: false,
+  }, async (context) => {
     const programs = start(context, 'leader-address.js', ['a', 'b', 'c']);
     const seen = await Promise.all(programs.map((program) => program.untilPrinted(/sees (\S+), term (\d+)/)));
     expect(new Set(seen.map(([, address]) => address)).size).toBe(1);

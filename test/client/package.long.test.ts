@@ -8,7 +8,6 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { fastNodeEnvironment } from '../harness/node-release.js';
 import { pack, packClient } from '../harness/package.js';
 import { isNightly } from '../harness/seed.js';
 import { runnableBlocks } from './doc-blocks.js';
@@ -16,7 +15,7 @@ import { runnableBlocks } from './doc-blocks.js';
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
 const bin = (name: string): string => join(root, 'node_modules/.bin', name);
-const env = await fastNodeEnvironment();
+const env = { ...process.env, NODE_OPTIONS: '--max-semi-space-size=32' };
 const resolutions = [
   { name: 'NodeNext', options: { module: 'nodenext', moduleResolution: 'nodenext' } },
   { name: 'Bundler', options: { module: 'esnext', moduleResolution: 'bundler' } },

@@ -32,7 +32,9 @@ async function start() {
   for (const work of [
     app.mutex('busy').run(() => seen.add('waiter')),
     app.queue('q', NUMBERS).process(() => void seen.add('queue')),
-    app.feed('f', { prefix: 'k' }).consume(({ kind }) => void (kind === 'events' && seen.add('feed'))),
+    app.feed('f', { prefix: 'k' }).consume(({ kind }) => {
+      if (kind === 'events') seen.add('feed');
+    }),
     app.partitions('p', { count: 1 }).run(async ({ signal }) => {
       partitions += 1;
       await aborted(signal);

@@ -55,7 +55,9 @@ async function startMember(folder: string, firstPort: number, index: number): Pr
     ...files.flatMap(([flag, file]) => ['', 'peer-'].map((port) => `--${port}${flag}-file=${join(folder, file)}`)),
   ];
   const member = await startProcess({ command: process.execPath, args, logFile: join(folder, `${name}.log`) });
-  onTestFinished(async () => void (await member.stop()));
+  onTestFinished(async () => {
+    await member.stop();
+  });
   return member;
 }
 

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, type ConnectOptions, type Grant, put } from '../../client/index.js';
-import { createDeferred } from '../../common/deferred.js';
 import type { VirtualCluster } from '../../testing/cluster.js';
 import { waitFor } from './fixture.js';
 import { ROUND_TRIP_MS, startSlowNetwork } from './slow-network.js';
@@ -62,7 +61,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   async 'Queue job, from `add` to an idle consumer'({ warmClient, time }) {
     const [producer, consumer] = [await warmClient(), await warmClient()];
-    const started = createDeferred<void>();
+    const started = Promise.withResolvers<void>();
     void consumer.queue('q', JOBS).process(() => started.resolve());
     return time(() => Promise.all([producer.queue('q', JOBS).add(1), started.promise]));
   },

@@ -53,7 +53,7 @@ export async function writeExample(folder: string, { name, code }: DocBlock, end
     )
     .replaceAll('127.0.0.1:2379', endpoint)
     .replaceAll('createConfig({', `createConfig({ ${ANY_PORTS},`);
-  const compiled = await transform(source, { loader: 'ts', target: 'node20', sourcefile: name });
+  const compiled = await transform(source, { loader: 'ts', target: 'node26', sourcefile: name });
   const file = `${name.replaceAll(/\W/g, '-')}.mjs`;
   await writeFile(join(folder, file), compiled.code);
   return file;

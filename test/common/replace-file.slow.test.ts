@@ -2,7 +2,6 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createDeferred } from '../../common/deferred.js';
 import { replaceFile, replaceFileWith } from '../../common/platform/replace-file.js';
 
 function oldFile() {
@@ -30,7 +29,7 @@ it('a failed write keeps the file and leaves no .part, even if a leftover .part 
 
 it('the earlier of two concurrent writers fails, instead of publishing the incomplete file of the later one', async () => {
   const { path, read } = oldFile();
-  const [hasBegun, mayEnd] = [createDeferred<void>(), createDeferred<void>()];
+  const [hasBegun, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let later: Promise<void> | undefined;
   const earlier = replaceFileWith(path, () => {
     later = replaceFileWith(path, async (file) => {

@@ -17,7 +17,9 @@ afterAll(() => Promise.all(servers.map((server) => server.stop())));
 async function start(flags = {}) {
   const audits: Record<string, unknown>[] = [];
   const ignore = () => undefined;
-  const info = (message: string, fields = {}) => void (message === 'audit' && audits.push(fields));
+  const info = (message: string, fields = {}) => {
+    if (message === 'audit') audits.push(fields);
+  };
   const config = createConfig({ 'data-dir': ':memory:', ...ANY_PORTS, ...flags });
   const server = await startServer(config, { logger: { debug: ignore, info, warn: ignore, error: ignore } });
   servers.push(server);

@@ -11,7 +11,9 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the console during an outage
     onTestFinished(() => cluster.end());
     const [member, peer] = cluster.members as [ClusterMember, ClusterMember];
     const demo = await startDemo([member.spec.endpoint]);
-    onTestFinished(async () => void (await demo.close()));
+    onTestFinished(async () => {
+      await demo.close();
+    });
     const browser = await launch();
     onTestFinished(() => browser.close());
     const context = await browser.newContext();

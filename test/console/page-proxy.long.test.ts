@@ -36,7 +36,9 @@ http {
 }`;
   await writeFile(file, config);
   const proxy = await startProcess({ command: nginx, args: ['-e', 'stderr', '-c', file], logFile: `${file}.log` });
-  onTestFinished(async () => void (await proxy.stop()));
+  onTestFinished(async () => {
+    await proxy.stop();
+  });
   // nginx writes its PID after it has bound the port.
   await expect.poll(() => readFile(`${file}.pid`, 'utf8').catch(() => proxy.logTail())).toBe(`${proxy.pid}\n`);
   return `https://127.0.0.1:${port}`;

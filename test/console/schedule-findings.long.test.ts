@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest';
 import type { CronJob, CronOptions } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import { createDeferred } from '../../common/deferred.js';
 import { aborted, startCluster } from '../client/fixture.js';
 import { requirePeer } from '../harness/etcd.js';
 import { everyTenSeconds } from './incidents.js';
@@ -191,7 +190,7 @@ describe.runIf(requirePeer('quorate'))('schedule-failing', () => {
   it('omits runs that check their lock in an outage', async () => {
     const cluster = await startCluster();
     const app = await cluster.connect('app', { logger: silentLogger });
-    const blocked = createDeferred<void>();
+    const blocked = Promise.withResolvers<void>();
     await app.cron('sync', { ...everyMinute, outageGrace: MINUTE }, (run) =>
       blocked.promise.then(() => run.assertHeld()),
     );
@@ -282,7 +281,7 @@ describe.runIf(requirePeer('quorate'))('the history', () => {
     const sizes: number[] = [];
     while (sizes.length < 7) {
       const app = await cluster.connect(`app-${sizes.length}`);
-      const started = createDeferred<void>();
+      const started = Promise.withResolvers<void>();
       await app.cron('sync', { ...everyTenSeconds, keep: 5 }, () => (started.resolve(), hang()));
       await cluster.advanceUntil(started.promise);
       await cluster.advance(45_000);

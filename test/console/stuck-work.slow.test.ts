@@ -26,7 +26,9 @@ async function stageIncidents({ client, clock }: Awaited<ReturnType<typeof start
 
 async function runFeedOnce(app: Client, name: string, prefix: string): Promise<void> {
   const stop = new AbortController();
-  const consume = ({ kind }: { kind: string }): void => void (kind === 'synced' && stop.abort());
+  const consume = ({ kind }: { kind: string }): void => {
+    if (kind === 'synced') stop.abort();
+  };
   await app.feed(name, { prefix }).consume(consume, { signal: stop.signal });
 }
 

@@ -34,7 +34,10 @@ export async function startTimedMember() {
   /** Returns a client whose timers and responses stop at `freeze`, as in a process that is killed, or paused until `resume`. */
   const freezable = async (name: string) => {
     let due: (() => void)[] | undefined;
-    const whenRunning = (run: () => void): void => void (due === undefined ? run() : due.push(run));
+    const whenRunning = (run: () => void): void => {
+      if (due === undefined) run();
+      else due.push(run);
+    };
     const own: Clock = {
       now: () => clock.now(),
       wallTime: () => clock.wallTime(),

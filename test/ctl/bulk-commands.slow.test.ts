@@ -4,7 +4,6 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { silentLogger } from '../../client/lib/logger.js';
-import { createDeferred } from '../../common/deferred.js';
 import { formatId } from '../../common/format.js';
 import type { Host } from '../../ctl/core/host.js';
 import { CALLS_MAX, LARGE_CALLS_MAX } from '../../ctl/core/pipeline.js';
@@ -74,7 +73,7 @@ function adminReads(): object {
 
 /** Holds the calls of a method, except the first `unheld`, until `limit` are in flight. Returns the command's stdout. */
 async function pipelined(line: string, prototype: object, method: string, limit: number, unheld = 0): Promise<string> {
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const calls = intercept(prototype, method, (call) => call > unheld && gate.promise);
   const outcome = ctl(line, { progressMs: 0 });
   await expect.poll(() => calls.inFlight).toBe(limit);
@@ -117,7 +116,7 @@ describe('the commands for leases', () => {
   });
 
   it('leases revoke-all continues beside a slow call', async () => {
-    const gate = createDeferred<void>();
+    const gate = Promise.withResolvers<void>();
     intercept(prototype(), 'revoke', (call) => call === 1 && gate.promise);
     const outcome = ctl(REVOKE_ALL);
     await expect.poll(left).toBe(1);
@@ -133,7 +132,7 @@ describe('the commands for leases', () => {
   });
 
   it('leases revoke-all stops at SIGINT, and reports its count', async () => {
-    const [gate, interrupt] = [createDeferred<void>(), createDeferred<void>()];
+    const [gate, interrupt] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const calls = intercept(prototype(), 'revoke', (call) => call > 5 && gate.promise);
     const outcome = ctl(REVOKE_ALL, { interrupt: interrupt.promise });
     await expect.poll(() => calls.started).toBe(CALLS_MAX + 5);
@@ -177,7 +176,7 @@ describe('the commands for dead letters', () => {
   });
 
   it('queues discard --all stops at SIGINT, and reports its count', async () => {
-    const interrupt = createDeferred<void>();
+    const interrupt = Promise.withResolvers<void>();
     intercept(prototype(), 'deleteDeadLetter', () => interrupt.resolve());
     const { code, errors } = await ctl('queues discard mail --all', { interrupt: interrupt.promise });
     const { dead } = await queue().stats();

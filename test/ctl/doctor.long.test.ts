@@ -47,7 +47,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster 
     await rm(root, { recursive: true, force: true });
   });
 
-  it.sequential('reports a deadlock between two lock holders', async ({ expect }) => {
+  it('reports a deadlock between two lock holders', { concurrent: false }, async ({ expect }) => {
     const [one, two] = (await Promise.all([0, 1].map((place) => connect(at(place).spec.endpoint)))) as [Client, Client];
     clients.push(one, two);
     await one.mutex('x').acquire({ metadata: 'one' });
@@ -62,7 +62,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster 
     await Promise.all(waits);
   });
 
-  it.sequential('reports a paused lock holder that blocks other clients', async ({ expect }) => {
+  it('reports a paused lock holder that blocks other clients', { concurrent: false }, async ({ expect }) => {
     const client = await connect(at(0).spec.endpoint);
     clients.push(client);
     const holder = new RunningCommand(
@@ -80,7 +80,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster 
     await (await waiting).release();
   });
 
-  it.sequential('reports a member whose event loop is repeatedly blocked', async ({ expect }) => {
+  it('reports a member whose event loop is repeatedly blocked', { concurrent: false }, async ({ expect }) => {
     for (let times = 0; times < 8; times += 1) {
       at(2).process.signal('SIGSTOP');
       await delay(300);
@@ -91,7 +91,9 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster 
     expect(await doctorOutput()).toContain('the event loop of m3 is repeatedly blocked');
   });
 
-  it.sequential('reports a member that responds to clients but is unreachable for its peers', async ({ expect }) => {
+  it('reports a member that responds to clients but is unreachable for its peers', { concurrent: false }, async ({
+    expect,
+  }) => {
     const leader = await leaderPlace();
     const cut = (leader + 1) % 3;
     // Blocks all peer traffic to this member, including responses.
@@ -106,7 +108,9 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster 
     await expect.poll(() => findings(leader)).not.toContain('warning link-broken');
   });
 
-  it.sequential('reports a member that is down, and the lost quorum after a second one fails', async ({ expect }) => {
+  it('reports a member that is down, and the lost quorum after a second one fails', { concurrent: false }, async ({
+    expect,
+  }) => {
     at(1).process.signal('SIGKILL');
     await at(1).process.exited;
     await expect.poll(() => findings()).toContain('warning member-silent');

@@ -287,7 +287,9 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
     expect(await holder.ended).toEqual({ code: 123, signal: null });
   });
 
-  it.sequential('kills the command if its watchdog process dies right after spawning it', async ({ expect }) => {
+  it('kills the command if its watchdog process dies right after spawning it', { concurrent: false }, async ({
+    expect,
+  }) => {
     const file = join(folder, 'unannounced');
     // With this many processes at once, some watchdogs are scheduled too late.
     const holders = Array.from({ length: 16 }, (_, place) => {

@@ -1,6 +1,6 @@
 /** Runs generated scripts through `etcdctl txn` and `quoratectl txn`, from the same keys, and compares the effects. */
 import { type Client, connect, type LeaseId } from '@quorate/client';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
@@ -50,11 +50,11 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn compared with etcdctl 
     await server.stop();
   });
 
-  const sample = (scripts: fc.Arbitrary<string>, always: number): readonly string[] =>
+  const sample = (scripts: fc.Arbitrary<string>, always: number): Promise<string[]> =>
     fc.sample(fc.noBias(scripts), { seed: firstSeed(), numRuns: runs({ always, nightly: 1_000 }) });
 
   it('accepts every valid script, with the same results and writes', async () => {
-    for (const script of sample(validScript, 40)) {
+    for (const script of await sample(validScript, 40)) {
       const expected = await runEtcdctl(script);
       expect(expected.response, script).toBeDefined();
       expect((await runQuoratectl(script)).effect, script).toEqual(expected);
@@ -67,7 +67,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn compared with etcdctl 
     // etcdctl truncates a word in single quotes to a length that depends on the number of words.
     // It also starts a new word after a closing quote, where quoratectl continues the word.
     const knownDifference = /\s'|\s"(?:[^"\\\n]|\\.)*"\S/;
-    for (const script of sample(mistypedScript, 30).filter((text) => !knownDifference.test(text))) {
+    for (const script of (await sample(mistypedScript, 30)).filter((text) => !knownDifference.test(text))) {
       const { effect, errors } = await runQuoratectl(script);
       if (effect.response === undefined) {
         expect(effect.keys, script).toEqual(unchanged);

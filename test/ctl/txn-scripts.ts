@@ -2,7 +2,7 @@
  * Generates transaction scripts for etcdctl. `@` stands for a recent revision and `%` for a lease ID. `®` and `∀` stand
  * for a `del` that needs `--range` or `--all` in quoratectl.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const { raw } = String;
 const oneOf = (...texts: readonly string[]): fc.Arbitrary<string> => fc.constantFrom(...texts);

@@ -1,9 +1,10 @@
 /**
  * Executes the Dockerfile without a container engine. Each stage is a folder, the build context holds exactly the files that the
- * ignore file lets through, and the entry point runs on the image's Node.js release. The base images are not tested.
+ * ignore file lets through, and the entry point runs on this Node.js. The base images are not tested.
  * The build uses ENGINE=classic-level, because compiling RocksDB takes minutes. test/verification/kubernetes builds the full image.
  */
 import { execFile } from 'node:child_process';
+import { globSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -12,16 +13,16 @@ import { promisify } from 'node:util';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
-import { installNode } from '../harness/node-release.js';
 import { linkPackages, npmEnvironment, preferNpmCache } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
+import { needsLinuxX64 } from '../harness/requirements.js';
 import { isNightly } from '../harness/seed.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-image-'));
 const dockerfile = await readFile(join(root, 'deploy/docker/Dockerfile'), 'utf8');
-const node = await installNode(/NODE_IMAGE=node:(\d+)/.exec(dockerfile)?.[1] ?? '');
+const LIBATOMIC = '/usr/lib/x86_64-linux-gnu/libatomic.so.1';
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
@@ -40,7 +41,7 @@ interface Stage {
 }
 
 /**
- * Executes a RUN instruction. CI installs the development packages itself, and install.long.test.ts does so on Node.js 24.
+ * Executes a RUN instruction. CI installs the development packages itself, and install.long.test.ts does so too.
  * So outside the nightly search, a plain `npm ci` is validated with a dry run, and `prepare` compiles with the checkout's packages.
  */
 async function runScript(script: string, cwd: string, PATH: string): Promise<void> {
@@ -54,7 +55,7 @@ async function runScript(script: string, cwd: string, PATH: string): Promise<voi
 }
 
 /** Runs the Dockerfile and returns its last stage. Absolute paths are resolved inside the folder of their stage. */
-async function build(nodeFolder: string): Promise<Stage> {
+async function build(): Promise<Stage> {
   const stageNamed = (name: string): Stage => ({ folder: join(scratch, name), workdir: '/', env: {}, entryPoint: [] });
   let stage = stageNamed('context');
   await copyContext(stage.folder);
@@ -65,14 +66,17 @@ async function build(nodeFolder: string): Promise<Stage> {
     const args = words.filter((word) => !word.startsWith('--'));
     if (instruction === 'FROM') {
       stage = stageNamed(args[2] ?? 'image');
-      if (args[0] === '$NODE_IMAGE') await cp(join(nodeFolder, 'node'), inStage('/usr/local/bin/node'));
+      if (args[0] === '$NODE_IMAGE') {
+        await cp(process.execPath, inStage('/usr/local/bin/node'));
+        await cp(LIBATOMIC, inStage(LIBATOMIC), { dereference: true });
+      }
     } else if (instruction === 'WORKDIR') {
       stage.workdir = args[0] ?? '';
       await mkdir(inStage('.'), { recursive: true });
     } else if (instruction === 'COPY') {
       const from = stageNamed(/--from=(\S+)/.exec(line)?.[1] ?? 'context').folder;
       const target = args.pop() ?? '';
-      for (const source of args) {
+      for (const source of args.flatMap((pattern) => globSync(join('.', pattern), { cwd: from }))) {
         // COPY copies the contents of a folder, not the folder itself.
         const keepsName = target.endsWith('/') && (await stat(join(from, source))).isFile();
         const destination = inStage(keepsName ? target + basename(source) : target);
@@ -100,10 +104,12 @@ function withoutCheckout(): string {
     .join(delimiter);
 }
 
-it.skipIf(node === undefined)(
+it.runIf(needsLinuxX64())(
   'the container image builds, serves clients, and contains quorate and quoratectl',
   async () => {
-    const { folder, env, entryPoint } = await build(node ?? '');
+    const { folder, env, entryPoint } = await build();
+    expect(dockerfile).toContain(`NODE_IMAGE=node:${Number.parseInt(process.versions.node, 10)}-`);
+    expect(await readdir(join(folder, 'usr/lib'))).toContain(basename(LIBATOMIC));
     const [program = '', ...args] = entryPoint;
     const [spec] = await planMembers(1, scratch);
     if (spec === undefined) throw new Error('one member was planned');
@@ -114,7 +120,9 @@ it.skipIf(node === undefined)(
       logFile: spec.logFile,
       env,
     });
-    onTestFinished(async () => void (await member.stop()));
+    onTestFinished(async () => {
+      await member.stop();
+    });
     await untilServing(member, spec.endpoint);
     const client = await connect(spec.endpoint);
     await client.kv.put('greeting', 'hello');

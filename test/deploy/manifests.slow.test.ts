@@ -67,7 +67,7 @@ it('the Kubernetes pod for restoring a backup exits with 0 on SIGTERM', async ()
 
 it('the image compiles the RocksDB version that the server is tested with', async () => {
   const pinned = async (file: string) => /"rocksdb": "([\d.]+)"/.exec(await read(file))?.[1];
-  const version = await pinned('../server/package.json');
+  const version = await pinned('../package.json');
   expect(await pinned('docker/rocksdb/package.json')).toBe(version);
   const { packages } = JSON.parse(await read('docker/rocksdb/package-lock.json'));
   expect(packages['node_modules/rocksdb'].version).toBe(version);

@@ -40,8 +40,6 @@ const startTimeoutMs = servingTimeoutMs + 30_000;
 const healthRange = Buffer.from('\x0a\x06health', 'latin1');
 
 const cacheFolder = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate');
-/** The newest supported Node.js, which `scripts/conda-tool.sh node` downloads. */
-export const newestNode = join(cacheFolder, 'node-26/bin/node');
 /** The directory where `scripts/newer-etcd.sh` installs etcd, etcdctl and etcdutl of a newer Debian release. */
 export const newerEtcdFolder = join(cacheFolder, 'etcd-3.5');
 /** The directory where `scripts/conda-tool.sh` installs kube-apiserver. */

@@ -155,10 +155,10 @@ export class FaultProxy {
     this.#connections.add(connection);
     // A 'close' event follows every error.
     for (const socket of [client, member]) socket.setNoDelay(true).on('error', () => undefined);
-    client.on('data', (bytes) => {
+    client.on('data', (bytes: Buffer) => {
       if (!this.dropsRequests) this.#delay(connection, 'toMember', bytes, this.requestDelayMs);
     });
-    member.on('data', (bytes) => {
+    member.on('data', (bytes: Buffer) => {
       if (this.dropsResponses || connection.isHalfOpen) return;
       this.#delay(connection, 'toClient', bytes, this.#options.responseDelayMs ?? 0);
     });

@@ -4,7 +4,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { Worker } from 'node:worker_threads';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { firstSeed, runs } from './seed.js';
 
 const HANG_MS = 30_000;
@@ -81,7 +81,7 @@ export async function fuzz(
   await parse(Buffer.from(valid));
   const watchdog = new Worker(WATCHDOG, { eval: true, execArgv: [], workerData: firstSeed() });
   const inputs = mutations.map((input) => input.toString('hex'));
-  const survives = fc.asyncProperty(inputs, async (hex) => {
+  const survives = fc.property(inputs, async (hex) => {
     watchdog.postMessage(hex);
     const before = usedBytes();
     try {

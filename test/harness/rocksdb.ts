@@ -2,4 +2,5 @@ import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.js'
 import { needs } from './requirements.js';
 
 /** The condition of tests that need the optional package `rocksdb`. */
-export const needsRocksdb = (): boolean => needs('RocksDB (Node.js 20)', rocksdbRefusal(thisHost()) === undefined);
+export const needsRocksdb = (): boolean =>
+  needs('RocksDB (scripts/rocksdb.sh)', rocksdbRefusal(thisHost()) === undefined);

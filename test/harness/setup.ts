@@ -1,11 +1,9 @@
 /** Runs before each test file. */
-import fc from 'fast-check';
-import { disableAsyncStorages } from './async-storages.js';
+import * as fc from 'fast-check';
 import { firstSeed, runs } from './seed.js';
 import { failOnWarnings } from './warnings.js';
 import './worker-end.js';
 
-disableAsyncStorages();
 failOnWarnings();
 
 // fast-check uses the same seed as all other random tests.

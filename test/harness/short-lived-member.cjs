@@ -1,6 +1,6 @@
 /**
  * Preloaded into members that live for only a few seconds, and so spend much of their CPU time in V8's compilers. It
- * loads the bundle from a code cache, which Node.js 20 does not offer by itself.
+ * loads the bundle from a code cache that is written after the startup.
  */
 const { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
 const { createRequire } = require('node:module');

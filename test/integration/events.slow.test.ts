@@ -38,7 +38,9 @@ describe.runIf(requirePeer('quorate'))('the history of a cluster', () => {
       ['a', 'b', 'c'].map(async (name) => ({ name, peer: await address(), own: await address() })),
     );
     const ignore = (): void => undefined;
-    const warn = (message: string, fields = {}): void => void (message === 'lock lost' && warnings.push(fields));
+    const warn = (message: string, fields = {}): void => {
+      if (message === 'lock lost') warnings.push(fields);
+    };
     const start = ({ name, peer, own }: (typeof places)[number]): Promise<RunningServer> => {
       const config = createConfig({
         name,

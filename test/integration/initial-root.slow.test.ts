@@ -6,7 +6,6 @@ import { afterAll, afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
-import { createDeferred } from '../../common/deferred.js';
 import { nodeSecrets } from '../../server/secrets/node-secrets.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
@@ -77,7 +76,7 @@ it('with an initial root password, neither new members nor a joining learner ser
 }, 60_000);
 
 it('with an initial root password, a member rejects requests and is not ready until auth is enabled', async () => {
-  const hashed = createDeferred<string>();
+  const hashed = Promise.withResolvers<string>();
   const hash = vi.spyOn(nodeSecrets, 'hash').mockReturnValueOnce(hashed.promise);
   const server = await start({});
   await expect.poll(() => hash.mock.calls.length, { timeout: 20_000 }).toBe(1);

@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { createDeferred } from '../../common/deferred.js';
 import { createConfig } from '../../server/config/config.js';
 import { parseEndpointUrl } from '../../server/lib/endpoint-url.js';
 import { systemClock } from '../../server/lib/clock.js';
@@ -104,7 +103,7 @@ it('/readyz fails as soon as the shutdown begins', async () => {
 });
 
 it('/livez fails after a disk write has hung for a minute', async () => {
-  const write = createDeferred<void>();
+  const write = Promise.withResolvers<void>();
   // A mock of a module would miss the modules that earlier test files have loaded.
   const handle = await open(folder);
   await handle.close();

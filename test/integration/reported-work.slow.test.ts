@@ -28,7 +28,9 @@ it.runIf(requirePeer('quorate'))(
       return { name, url, server: await startServer(config, { logger }) };
     };
     let members = await Promise.all(places.map(start));
-    onTestFinished(async () => void (await Promise.all(members.map(({ server }) => server.stop()))));
+    onTestFinished(async () => {
+      await Promise.all(members.map(({ server }) => server.stop()));
+    });
 
     for (const { name, url } of members) {
       const client = await connect(url, { name: `client-${name}`, connectTimeout: 60_000, logger });

@@ -10,7 +10,6 @@ import type { ServerDependencies } from '../../server/bootstrap/start.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { successionOf } from '../../common/cluster-lineage.js';
-import { createDeferred } from '../../common/deferred.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { fetchDescription } from '../../server/rpc/peer/describe.js';
 import { startServer } from '../../server/server.js';
@@ -73,7 +72,7 @@ async function reasonToWait(name: Name, run: string): Promise<string> {
 /** Starts a member and resolves at its first warning. `outcome` resolves with the error that ends the start. */
 async function startWaiting(name: Name, run: string, flags = {}): Promise<{ readonly outcome: Promise<unknown> }> {
   const stopping = new AbortController();
-  const warned = createDeferred<void>();
+  const warned = Promise.withResolvers<void>();
   const logger = { ...silentLogger, warn: () => warned.resolve() };
   const outcome = start(name, run, { logger, signal: stopping.signal }, flags).catch((error: unknown) => error);
   onTestFinished(async () => {

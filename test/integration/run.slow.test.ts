@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import { exitCodes, FatalError, type ExitReason } from '../../server/host/exit-codes.js';
 import { InvariantError } from '../../common/assert.js';
 import type { Clock } from '../../server/lib/clock.js';
-import { createDeferred, type Deferred } from '../../common/deferred.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { run, stopTimeoutMs, type HostProcess } from '../../server/run.js';
@@ -53,9 +52,9 @@ class FakeServer implements RunningServer {
     unary: () => expect.unreachable('unexpected call'),
     stream: () => expect.unreachable('unexpected call'),
   };
-  readonly ended: Deferred<ExitReason> = createDeferred();
+  readonly ended: PromiseWithResolvers<ExitReason> = Promise.withResolvers();
   readonly done = this.ended.promise;
-  readonly stopped: Deferred<void> = createDeferred();
+  readonly stopped: PromiseWithResolvers<void> = Promise.withResolvers();
   stops = 0;
 
   stop(): Promise<void> {
@@ -144,7 +143,7 @@ describe('signal handling of the server', () => {
 
   it('SIGINT during startup shuts the member down as soon as the startup completes', async () => {
     const host = new FakeProcess();
-    const started = createDeferred<RunningServer>();
+    const started = Promise.withResolvers<RunningServer>();
     const server = new FakeServer();
     const ended = run(host, () => started.promise);
     host.signal('SIGINT');

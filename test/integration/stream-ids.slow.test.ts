@@ -85,7 +85,7 @@ describe.each(['builtin', 'grpc-js'])('the %s server near the last stream ID', (
 
 it('GrpcTransport replaces a connection without stream IDs, and reports the failed calls as not sent', async () => {
   // Like etcd and older members, this server sends no GOAWAY.
-  const plain = http2.createServer().on('stream', (stream) => {
+  const plain = http2.createServer().on('stream', (stream: http2.ServerHttp2Stream) => {
     stream.on('error', () => undefined).resume();
     stream.respond({ 'content-type': 'application/grpc', 'grpc-status': 5 }, { endStream: true });
   });

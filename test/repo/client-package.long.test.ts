@@ -40,12 +40,15 @@ async function measure(project: string): Promise<{ files: string[]; bytes: numbe
 
 beforeAll(async () => {
   const dependencies = { '@quorate/client': await packClient(scratch) };
+  // NestJS 11 is the last major version with a CommonJS build.
+  const nestjs = { '@nestjs/common': '11.2.14', '@nestjs/core': '11.2.14', 'reflect-metadata': '0.2.2', rxjs: '7.8.2' };
+  const devDependencies = { quorate: await pack(scratch), ...nestjs };
   await Promise.all([
     install(alone, { dependencies }),
-    install(both, { dependencies, devDependencies: { quorate: await pack(scratch) } }),
+    install(both, { dependencies, devDependencies }),
     install(etcd3, { dependencies: { etcd3: '1.1.2' } }),
   ]);
-  for (const peer of ['@nestjs', 'fastify', 'node-cron'])
+  for (const peer of ['fastify', 'node-cron'])
     await symlink(join(root, 'node_modules', peer), join(both, 'node_modules', peer));
 }, 600_000);
 afterAll(() => rm(scratch, { recursive: true, force: true }));

@@ -2,8 +2,8 @@
 import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { type Node, SyntaxKind } from 'typescript/unstable/ast';
-import { API, type Project } from 'typescript/unstable/sync';
+import { type Node, SyntaxKind } from 'typescript/ast';
+import { API, type Project } from 'typescript/sync';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { stripInternals } from '../../scripts/declarations.js';
 import { entryPoints } from '../../scripts/entry-points.js';
@@ -105,7 +105,7 @@ beforeAll(() => {
   const config = join(folder, 'tsconfig.json');
   writeFileSync(config, JSON.stringify({ compilerOptions, files: [...built, sample, misuse] }));
   api = new API({ cwd: folder });
-  project = api.updateSnapshot({ openProjects: [config] }).getProject(config) as Project;
+  project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config) as Project;
 });
 
 afterAll(() => {

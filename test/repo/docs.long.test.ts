@@ -179,7 +179,8 @@ describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', ()
   beforeAll(async () => {
     checkout = await mkdtemp(join(tmpdir(), 'quorate-docs-'));
     project = await mkdtemp(join(tmpdir(), 'quorate-manual-'));
-    await Promise.all([copyCheckout(checkout), unpackPackage(await pack(project), project)]);
+    const tarball = await pack(project);
+    await Promise.all([copyCheckout(checkout), unpackPackage(tarball, project)]);
     await linkCommands(project);
   });
 

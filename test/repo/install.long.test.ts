@@ -1,5 +1,5 @@
 /**
- * Installs the `quorate` package from the last Git commit as the README and the tutorial describe, with npm 10 and npm 12. Then runs the
+ * Installs the `quorate` package from the last Git commit as the README and the tutorial describe, with npm 11 and npm 12. Then runs the
  * installed commands, the examples of docs/overview.md and the tutorial in docs/getting-started.md.
  */
 import { execFile } from 'node:child_process';
@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
-import { newestToolchain, oldestToolchain, toolchainPath } from '../harness/node-release.js';
+import { newestNpmPath } from '../harness/node-release.js';
 import { npmEnvironment, preferNpmCache } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
 import { isNightly } from '../harness/seed.js';
@@ -22,13 +22,13 @@ const installTimeoutMs = 900_000;
 const readme = await readFile(join(root, 'README.md'), 'utf8');
 const overview = await readFile(join(root, 'docs/overview.md'), 'utf8');
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-install-'));
-const [older = '', newer = ''] = await Promise.all([oldestToolchain, newestToolchain].map(toolchainPath));
-// RocksDB has no prebuilt binding for Node.js 24, and npm must not try to compile it.
+const older = process.env['PATH'] ?? '';
+const newer = (await newestNpmPath()) ?? '';
 const installations = [
-  { from: 'a tarball with npm 10', PATH: older, install: fromTarball },
+  { from: 'a tarball with npm 11', PATH: older, install: fromTarball },
   { from: 'a tarball with npm 12', PATH: newer, install: fromTarball },
   { from: 'Git with npm 12', PATH: newer, install: fromGit },
-  ...(isNightly ? [{ from: 'Git with npm 10', PATH: older, install: fromGit }] : []),
+  ...(isNightly ? [{ from: 'Git with npm 11', PATH: older, install: fromGit }] : []),
 ];
 
 // On a busy disk, deleting the installations can take as long as creating them.
@@ -64,7 +64,7 @@ it("the site's start page installs the package with the commands of the README",
   expect(overview).toContain(gitScript);
 });
 
-describe.skipIf(older === '' || newer === '').each(installations)('quorate from $from', ({ from, PATH, install }) => {
+describe.skipIf(newer === '').each(installations)('quorate from $from', ({ from, PATH, install }) => {
   const checkout = join(scratch, from.replaceAll(' ', '-'), 'checkout');
   const project = join(checkout, '../quorate-demo');
 

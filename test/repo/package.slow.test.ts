@@ -1,7 +1,9 @@
 /** Tests the root package.json, which is also the manifest of the published package `quorate`. */
+import { spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { quorateMain } from '../harness/etcd.js';
 
 interface Manifest {
   readonly version: string;
@@ -22,11 +24,13 @@ test('the package quorate has the same dependencies and version as its workspace
   expect(workspaces.map((workspace) => workspace.version)).toEqual(workspaces.map(() => version));
 });
 
-/**
- * On other Node.js versions, npm would compile RocksDB for minutes, also on each installation from Git. npm reads the
- * `engines` range from package-lock.json, where it must be set again by hand after an update of `rocksdb`.
- */
-test('npm installs the RocksDB package only on Node.js versions that can load its prebuilt native binding', async () => {
-  const lock = JSON.parse(await readFile(resolve(import.meta.dirname, '../../package-lock.json'), 'utf8'));
-  expect(lock.packages['node_modules/rocksdb']).toMatchObject({ optional: true, engines: { node: '>=20.15 <21' } });
-});
+test.each(['26.0.0', '24.23.0', '20.20.2'])(
+  'quorate exits with 2 on Node.js %s, and names the release of engines',
+  async (old) => {
+    const { engines } = await manifestOf('.');
+    const preload = `data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '${old}' })`;
+    const { status, stderr } = spawnSync(process.execPath, ['--import', preload, quorateMain, '--version']);
+    const minimum = engines['node']?.replace('>=', '');
+    expect([status, String(stderr)]).toEqual([2, `quorate needs Node.js ${minimum} or newer, and this is ${old}\n`]);
+  },
+);

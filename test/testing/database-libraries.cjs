@@ -52,6 +52,7 @@ module.exports = {
       pipelined: (sql, id) => sql.begin('read only', (tx) => [tx`SELECT ${id}::int AS one`, tx`SELECT * FROM items`]),
       nested: (sql) =>
         sql.begin((tx) => tx.savepoint((inner) => inner`SELECT missing`).catch(() => tx`SELECT 1 AS one`)),
+      // oxlint-disable-next-line typescript/no-meaningless-void-operator -- The query must be created and never awaited.
       unused: (sql) => void sql`DELETE FROM items`,
       invalid: (sql) => sql`SELECT missing`.catch((error) => error.code),
     };

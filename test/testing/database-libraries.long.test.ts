@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
@@ -52,7 +52,9 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
     async function started() {
       await reset();
       const library = await open(port(), 5);
-      onTestFinished(async () => void (await library.close()));
+      onTestFinished(async () => {
+        await library.close();
+      });
       return library;
     }
 
@@ -86,7 +88,7 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
       const each = Array.from({ length: 20 }, (_, index): [number, number] => [index, index % 3]);
       const programs = fc.array(fc.tuple(fc.nat(100), fc.nat(3)), { minLength: 1, maxLength: 10 });
       await fc.assert(
-        fc.asyncProperty(programs, async (program) => {
+        fc.property(programs, async (program) => {
           const plain = await observe(program, false);
           expect(plain.results).not.toMatch(/is not a function|Cannot read/);
           expect(await observe(program, true)).toEqual(plain);

@@ -51,7 +51,7 @@ module.exports = ({ trackCalls, pool, redis }) => [
           const cursor = await retry(() => numberAt(client, 'cursor'));
           return db.query('SELECT * FROM outbox WHERE position > $1 ORDER BY position', [cursor]);
         };
-        for (let isLastRound = false; !isLastRound; ) {
+        for (let isLastRound = false; !isLastRound;) {
           await pause(500);
           isLastRound = (await count('orders')) === total;
           for (const row of (await readUnsent()).rows) {

@@ -25,7 +25,9 @@ describe.skipIf(!requireDatabase('postgres'))('explore', () => {
     const [knexModule, driver, orm, pgCore] = await Promise.all(names.map((name) => loadLibrary(name)));
     const connection = { host: '127.0.0.1', port: port(), user: 'postgres', database: 'postgres' };
     const [knex, pool] = [knexModule.default({ client: 'pg', connection }), openPool(port())];
-    onTestFinished(async () => void (await Promise.all([knex.destroy(), pool.end()])));
+    onTestFinished(async () => {
+      await Promise.all([knex.destroy(), pool.end()]);
+    });
     return servicesOf({ sdk, trackCalls, knex, drizzle: { db: driver.drizzle(pool), orm, pgCore } })[index] as Service;
   }
 

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { cacheFolder, checkoutCache } from '../harness/cached-folder.js';
 import { npmEnvironment } from '../harness/package.js';
 
-const PACKAGES = ['postgres@4.4.0', 'knex@3.3.0', 'drizzle-orm@0.45.4', 'kysely@0.28.21'];
+const PACKAGES = ['postgres@4.4.0', 'knex@3.3.0', 'drizzle-orm@0.45.4', 'kysely@0.29.10'];
 const folder = join(checkoutCache, PACKAGES.join('+'));
 await cacheFolder(folder, async (prefix) => {
   await writeFile(join(prefix, 'load.cjs'), 'module.exports = (name) => import(name);');

@@ -25,7 +25,10 @@ describe('explore', () => {
   const pg: SqlPool = { connect: async () => connectionWith({ rows: [{}], command: 'COMMIT' }) };
   const mysql: SqlPool = { getConnection: async () => connectionWith([{ affectedRows: 1 }, []] as const) };
   const returned = (pool: PgPool, grant: Grant) => fenced(pool, { name: 'm', grant }, (tx) => tx.query('UPDATE'));
-  const awaited = async (pool: PgPool, grant: Grant) => void (await returned(pool, grant));
+  const awaited = async (pool: PgPool, grant: Grant): Promise<unknown> => {
+    await returned(pool, grant);
+    return undefined;
+  };
 
   it.each([
     ['awaits fenced on pg', awaited, pg, 50],

@@ -34,7 +34,10 @@ describe.skipIf(!requireDatabase('postgres'))('explore', () => {
         let commits = 0;
         const increment = async ({ token }: { token: number }) => {
           const orm = create(pool);
-          if (claims !== 'in the transaction') await orm.transaction(async (tx) => void (await orm.claim(tx, token)));
+          if (claims !== 'in the transaction')
+            await orm.transaction(async (tx) => {
+              await orm.claim(tx, token);
+            });
           await orm.transaction(async (tx) => {
             if (claims === 'in the transaction') await orm.claim(tx, token);
             const [{ count }] = await orm.read(tx);

@@ -6,15 +6,15 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { installNode } from '../harness/node-release.js';
+import { oldestNode } from '../harness/node-release.js';
 import { npmEnvironment, pack, unpackPackage } from '../harness/package.js';
 import { runs } from '../harness/seed.js';
 import { needsNightly } from '../harness/requirements.js';
 
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-testing-'));
-const node24 = await installNode('24');
-const JEST = 'jest@30.2.0';
+const oldest = await oldestNode();
+const JEST = 'jest@30.5.2';
 
 beforeAll(async () => {
   await unpackPackage(await pack(project), project);
@@ -68,8 +68,8 @@ describe('the fault injection test of the example application', () => {
     });
   });
 
-  it.skipIf(node24 === undefined)(
-    'produces the same event timelines in two runs, and on Node.js 20 and 24',
+  it.skipIf(oldest === undefined)(
+    'produces the same event timelines in two runs, and on the oldest supported Node.js',
     async () => {
       const seeds = runs({ always: 2, nightly: 100 });
       const program = `
@@ -88,7 +88,7 @@ describe('the fault injection test of the example application', () => {
       const first = await node(args);
       expect(new Set(first.output.match(/^[\da-f]{64}$/gm)).size).toBe(seeds);
       expect(await node(args)).toEqual(first);
-      expect(await node(args, join(node24 ?? '', 'node'))).toEqual(first);
+      expect(await node(args, oldest)).toEqual(first);
     },
   );
 });

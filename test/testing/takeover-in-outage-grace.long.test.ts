@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, type Grant, isQuorateError, whenHeld, workSet } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import { createDeferred } from '../../common/deferred.js';
 import type { ClientProcess } from '../../testing/client-process.js';
 import type { TestCluster } from '../../testing/index.js';
 import { never, startCluster, waitFor } from '../client/fixture.js';
@@ -224,7 +223,7 @@ describe('a holder with both options', () => {
     const queue = holder.queue('jobs', { value: z.string() });
     await queue.add('job');
     let runs = 0;
-    const finish = createDeferred<void>();
+    const finish = Promise.withResolvers<void>();
     queue.process(() => ((runs += 1), finish.promise), { ...BOTH, outageGrace: 2_000 }).catch(() => undefined);
     await cluster.advance(1_000);
     const heal = cluster.partition(cluster.members);
@@ -252,7 +251,7 @@ describe('a holder with both options', () => {
 
   it('has no result of a callback that returns after an unseen takeover', async () => {
     const { cluster, balancer, holder, taken } = await start();
-    const finish = createDeferred<string>();
+    const finish = Promise.withResolvers<string>();
     const running = holder.mutex('run').run(() => finish.promise, BOTH);
     running.catch(() => undefined);
     await cluster.advance(1_000);
@@ -270,7 +269,7 @@ describe('a holder with both options', () => {
     const queue = holder.queue('jobs', { value: z.string() });
     await queue.add('job');
     const attempts: number[] = [];
-    const proceed = createDeferred<void>();
+    const proceed = Promise.withResolvers<void>();
     const work = async (job: Handle & { attempt: number }): Promise<void> => {
       attempts.push(job.attempt);
       await proceed.promise;
@@ -292,7 +291,7 @@ describe('a holder with both options', () => {
 
   it('exceeds its progressTimeout although each check follows a pause', async () => {
     const { cluster, holder } = await start();
-    const stalled = createDeferred<AbortSignal>();
+    const stalled = Promise.withResolvers<AbortSignal>();
     const work = ({ signal }: Handle): Promise<never> => (stalled.resolve(signal), never());
     void holder.mutex('run').run(work, { ...BOTH, progressTimeout: 3_000 });
     await cluster.advance(100);
@@ -393,7 +392,7 @@ describe('a holder with both options', () => {
 
   it('has the result of a callback that returns just as a long outage begins', async () => {
     const { cluster, holder } = await start();
-    const finish = createDeferred<string>();
+    const finish = Promise.withResolvers<string>();
     const running = holder.mutex('run').run(() => finish.promise, BOTH);
     await cluster.advance(1_000);
     const heal = cluster.partition(cluster.members);

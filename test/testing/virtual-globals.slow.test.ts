@@ -182,7 +182,7 @@ describe('virtual timers', () => {
 
   it('let time pass during a loop of setImmediate', async () => {
     const poll = async () => {
-      for (const end = performance.now() + 50; performance.now() < end; ) await timerPromises.setImmediate();
+      for (const end = performance.now() + 50; performance.now() < end;) await timerPromises.setImmediate();
       return 'done';
     };
     expect(await inInstance(await start(), poll)).toBe('done');

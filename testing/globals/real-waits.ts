@@ -40,7 +40,7 @@ export function watchRealWaits({ isOwn, onRealWait }: RealWaitDeps): () => void 
     const timer = resource as RealTimer;
     const trace = { stack: '' };
     Error.captureStackTrace(trace, init);
-    // Loggers write with callbacks. So does `node:fs/promises` from Node.js 26 on.
+    // Loggers write with callbacks, and so does `node:fs/promises`.
     if (type === 'FSREQCALLBACK' && !trace.stack.includes('node:internal/fs/promises')) return;
     const place = placeIn(instance);
     void Promise.resolve().then(() => {
@@ -68,7 +68,7 @@ function moveToVirtualTime(
   place: Place | undefined,
 ): void {
   const isInterval = typeof real._repeat === 'number';
-  // Node.js 24 drops the arguments when a timer is cleared.
+  // Node.js drops the arguments when a timer is cleared.
   const args = real._timerArgs ?? [];
   const virtual: VirtualTimer = new VirtualTimer(
     instance,

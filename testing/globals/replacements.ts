@@ -157,7 +157,7 @@ interface TemporalApi {
   };
 }
 
-/** `Temporal` exists from Node.js 26 on. */
+/** Node.js can be built without `Temporal`. */
 function temporalReplacements(): readonly Replacement[] {
   const temporal = Reflect.get(globalThis, 'Temporal') as TemporalApi | undefined;
   if (temporal === undefined) return [];

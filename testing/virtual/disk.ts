@@ -5,7 +5,6 @@
  * and counts as lost. A block whose sync failed does not become durable through a later sync.
  */
 import { type ByteString, byteStringFrom } from '../../server/lib/bytes.js';
-import { createDeferred } from '../../common/deferred.js';
 import type { Random } from '../../server/lib/random.js';
 import { SortedKeys } from '../../server/lib/sorted-keys.js';
 import { EngineError, type EngineOp } from '../../server/storage/engine/engine.js';
@@ -110,7 +109,7 @@ export class VirtualDisk {
 
   write(process: SimProcess, batches: readonly (readonly EngineOp[])[], sync: boolean): Promise<void> {
     const ops = batches.length === 1 ? (batches[0] ?? []) : batches.flat();
-    const done = createDeferred<void>();
+    const done = Promise.withResolvers<void>();
     this.#issued += 1;
     const number = this.#issued;
     this.#behavior.reached('beforeWrite');
@@ -150,7 +149,7 @@ export class VirtualDisk {
 
   /** Resolves with `answer()` after a random read latency. Reads may complete out of order. */
   read<T>(process: SimProcess, answer: () => T): Promise<T> {
-    const done = createDeferred<T>();
+    const done = Promise.withResolvers<T>();
     this.#issued += 1;
     const number = this.#issued;
     this.#later(process, this.#behavior.readMs(), done.reject, () => {

@@ -2,7 +2,6 @@
  * Transfers snapshots between members, chunk by chunk. A transfer fails at both ends when a process dies, a link is cut
  * or it stalls. The receiver's response may be lost even though all chunks arrived.
  */
-import { createDeferred, type Deferred } from '../../common/deferred.js';
 import type { OutgoingSnapshot, PeerReceiver } from '../../server/node/ports.js';
 import type { NodeId } from '../../server/raft/types.js';
 import type { SimProcess } from './process.js';
@@ -36,7 +35,7 @@ interface Stream {
   readonly to: PeerProcess;
   readonly inbox: ChunkInbox;
   /** Rejects in the sender's process when the transfer fails. */
-  readonly broken: Deferred<never>;
+  readonly broken: PromiseWithResolvers<never>;
 }
 
 export class SnapshotStreams {
@@ -54,12 +53,12 @@ export class SnapshotStreams {
   async send(from: PeerProcess, toId: NodeId, snapshot: OutgoingSnapshot): Promise<number> {
     const to = this.#deps.incarnationOf(toId);
     if (to?.receiver === undefined || this.#isCut(from, to)) throw new Error('unreachable');
-    const stream: Stream = { from, to, inbox: new ChunkInbox(), broken: createDeferred<never>() };
+    const stream: Stream = { from, to, inbox: new ChunkInbox(), broken: Promise.withResolvers<never>() };
     stream.broken.promise.catch(() => undefined);
     this.#streams.add(stream);
     let stall = this.#armStall(stream);
     try {
-      const answer = createDeferred<number>();
+      const answer = Promise.withResolvers<number>();
       const copy = new ChunkInbox();
       let isFirst = true;
       for (;;) {
@@ -101,9 +100,14 @@ export class SnapshotStreams {
    * Sends one chunk, or the end of the stream if `chunk` is undefined. Resolves in the sender's process after it
    * arrives.
    */
-  #carry(stream: Stream, chunk: Buffer | undefined, answer: Deferred<number> | undefined, term: number): Promise<void> {
+  #carry(
+    stream: Stream,
+    chunk: Buffer | undefined,
+    answer: PromiseWithResolvers<number> | undefined,
+    term: number,
+  ): Promise<void> {
     const { from, to, inbox } = stream;
-    const arrived = createDeferred<void>();
+    const arrived = Promise.withResolvers<void>();
     this.#later(stream, () => {
       if (this.#deps.chunkDue?.(from, to) === 'cut') {
         this.#break(stream);
@@ -119,7 +123,7 @@ export class SnapshotStreams {
     return arrived.promise;
   }
 
-  #open({ from, to, inbox }: Stream, term: number, answer: Deferred<number>): void {
+  #open({ from, to, inbox }: Stream, term: number, answer: PromiseWithResolvers<number>): void {
     const { receiver } = to;
     if (receiver === undefined) return;
     const { id } = from.host;

@@ -4,7 +4,6 @@
  */
 import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
-import { createDeferred } from '#common/deferred.js';
 import type { LeaseId } from '../../core/ids.js';
 import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
@@ -123,7 +122,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #leases = new Map<number, WorkerLease>();
   /** The slots of the shared lease table that are new, or to which the renewer thread has confirmed its last write. */
   readonly #freeSlots = Array.from({ length: LEASES_MAX }, (_, slot) => slot);
-  readonly #starting = createDeferred<void>();
+  readonly #starting = Promise.withResolvers<void>();
   #hasStarted = false;
   #worker: Worker | undefined;
   #ticking: Timer | undefined;
@@ -226,7 +225,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     if (this.#clusterId !== undefined)
       worker.postMessage({ kind: 'cluster', clusterId: this.#clusterId } satisfies ToRenewer);
     worker.on('message', (message: FromRenewer) => this.#onMessage(message));
-    worker.on('error', (error) => {
+    worker.on('error', (error: Error) => {
       this.#starting.reject(error);
       // The thread's leases will expire and be reported as lost. The next lease starts a new thread.
       if (this.#hasStarted) this.#logger.error(`the thread that renews leases has failed: ${error}`, { error });

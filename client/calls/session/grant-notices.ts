@@ -2,12 +2,11 @@
  * The notices that the member owes the session's main stream. A member that has subscribed the stream to an event of a
  * lock request sends exactly one notice for it, so this table mirrors the member's, and shares its limit.
  */
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { AwaitedEvent, Notice, PendingNotice } from '../../wire/grant-wire.js';
 
 export class GrantNotices {
-  readonly #pending = new Map<string, Deferred<Notice | undefined>>();
+  readonly #pending = new Map<string, PromiseWithResolvers<Notice | undefined>>();
 
   get size(): number {
     return this.#pending.size;
@@ -16,7 +15,7 @@ export class GrantNotices {
   /** Records a subscription. Call it while its reply is decoded, because the notice can follow in the same frame. */
   expect(attempt: string, until: AwaitedEvent): PendingNotice {
     const key = until + attempt;
-    const pending = this.#pending.get(key) ?? createDeferred();
+    const pending = this.#pending.get(key) ?? Promise.withResolvers();
     this.#pending.set(key, pending);
     return pending.promise;
   }

@@ -3,7 +3,6 @@
  * preferably to the leader, and batches the requests of one tick into one frame. SessionLedger does the bookkeeping.
  */
 import { assert } from '#common/assert.js';
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { ErrorCode } from '../../core/error-code.js';
 import { SESSION_WINDOW } from '../../core/load-control.js';
 import type { MemberTime } from '../../core/member-time.js';
@@ -81,7 +80,7 @@ export class SessionCaller implements Caller {
   #isSending = false;
   #isClosed = false;
   /** Resolves with the protocol that the cluster supports. Set only during `start`, until a member has responded. */
-  #detected: Deferred<Protocol> | undefined;
+  #detected: PromiseWithResolvers<Protocol> | undefined;
 
   constructor(options: SessionCallerOptions, clientName: string) {
     this.#options = options;
@@ -140,7 +139,7 @@ export class SessionCaller implements Caller {
 
   /** Tries members until one responds, for at most `leftMs`. `timeoutMs` is only for the error message. */
   async start(leftMs: number, timeoutMs = leftMs): Promise<Protocol> {
-    const opening = createDeferred<Protocol>();
+    const opening = Promise.withResolvers<Protocol>();
     const timer = this.#clock.setTimer(() => {
       const detail = `no member answered within ${timeoutMs} ms: ${this.#options.rotation.failureSummary}`;
       opening.reject(new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail }));

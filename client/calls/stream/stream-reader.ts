@@ -1,4 +1,3 @@
-import { createDeferred } from '#common/deferred.js';
 import type { CallStatus, Stream, StreamHandler } from '../../transport/transport.js';
 
 /** Lets one consumer read the messages of a gRPC stream at its own pace, with backpressure. */
@@ -31,7 +30,7 @@ export class StreamReader {
   /** Returns the next message, or undefined after the last one. */
   async read(): Promise<Uint8Array | undefined> {
     if (this.#buffered.length === 0 && this.#status === undefined) {
-      const { promise, resolve } = createDeferred<void>();
+      const { promise, resolve } = Promise.withResolvers<void>();
       this.#wake = resolve;
       await promise;
     }

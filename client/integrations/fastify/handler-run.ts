@@ -2,7 +2,6 @@
 import { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type { FastifyReply } from 'fastify';
-import { createDeferred } from '#common/deferred.js';
 import { afterRouteHooks, beforeRouteHooks } from './payload-hooks.js';
 import { normalizeHeaders, observe, recordResponse } from './raw-response.js';
 import { BODY_BYTES_MAX, decompress, type HeaderValues, type RawResponse } from './stored-response.js';
@@ -38,7 +37,7 @@ const isClosed = ({ raw, request }: FastifyReply): boolean => raw.destroyed || r
 
 export function runHandler(deps: HandlerRunDeps): HandlerRun {
   const { reply, wait, stored } = deps;
-  const incomplete = createDeferred<undefined>();
+  const incomplete = Promise.withResolvers<undefined>();
   const hold = (): Promise<unknown> | undefined => (isRetryStatus(reply.statusCode) ? undefined : wait(stored));
   const responded = Promise.race([incomplete.promise, recordResponse(reply.raw, hold)]);
   let handled: HeaderValues | undefined;
@@ -77,7 +76,7 @@ export function runHandler(deps: HandlerRunDeps): HandlerRun {
 
 /** Calls the handler. `returned` resolves when the handler has finished, or only waits for its reply. */
 function startHandler({ reply, callHandler }: HandlerRunDeps): { result: Promise<unknown>; returned: Promise<void> } {
-  const returned = createDeferred<void>();
+  const returned = Promise.withResolvers<void>();
   let sendsItself = false;
   observe(reply, 'send', () => (sendsItself = true));
   // A handler that returns or awaits `reply` may never settle once the connection is closed.

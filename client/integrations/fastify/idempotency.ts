@@ -1,6 +1,5 @@
 /** Implements the `Idempotency-Key` header with `client.once`, whose result is the response of the route's handler. */
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
-import { createDeferred } from '#common/deferred.js';
 import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
@@ -119,8 +118,8 @@ async function serve(exchange: Exchange, key: string): Promise<unknown> {
   };
   const accepted = String(request.headers['accept-encoding'] ?? '');
   const context = { before: normalizeHeaders(reply.getHeaders()), accepted, replayCookies };
-  const locked = createDeferred<undefined>();
-  const recorded = createDeferred<Recording>();
+  const locked = Promise.withResolvers<undefined>();
+  const recorded = Promise.withResolvers<Recording>();
   const run = async (lock: Grant): Promise<IdempotencyRecord> => {
     // Fastify's `handlerTimeout` may have responded while this request waited.
     if (reply.sent) throw RETRYABLE;

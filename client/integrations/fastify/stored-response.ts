@@ -46,12 +46,11 @@ export const BODY_BYTES_MAX = 65_536;
 const HEADERS_LENGTH_MAX = 65_536;
 /** Bounds the time for which decompressing a stored body blocks the event loop. */
 const DECODED_BYTES_MAX = 4 * 1_024 * 1_024;
-const DECODERS = new Map<unknown, typeof zlib.gunzipSync | undefined>([
+const DECODERS = new Map<unknown, (body: Buffer, limit: { maxOutputLength: number }) => Buffer>([
   ['gzip', zlib.gunzipSync],
   ['deflate', zlib.inflateSync],
   ['br', zlib.brotliDecompressSync],
-  // Node.js 20 has no Zstandard.
-  ['zstd', Reflect.get(zlib, 'zstdDecompressSync') as typeof zlib.gunzipSync | undefined],
+  ['zstd', zlib.zstdDecompressSync],
 ]);
 
 /** Returns the record of a response, or undefined if its headers are too large. `handled` has the headers before the hooks. */

@@ -78,7 +78,7 @@ export class SqlRun {
   async #begin(): Promise<void> {
     const transaction = this.#transaction;
     const { name, grant } = this.#claim;
-    for (let conflicts = 0; ; ) {
+    for (let conflicts = 0; ;) {
       // Check the lock again, because waiting for the connection or for another transaction may have taken long.
       assertNotLost(grant);
       await transaction.begin();

@@ -67,7 +67,7 @@ export class Claim {
     // `last` must be older than the first slot to claim, because another instance may have claimed some of the slots.
     const [{ slot: oldest }] = attempts;
     let lastCondition = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
-    for (let isRepaired = false; ; ) {
+    for (let isRepaired = false; ;) {
       const ops = [put(keys.last, this.#last), ...records, ...lives];
       const { ok, found } = await this.#commit([lastCondition, ...conditions], ops, signal);
       if (ok) return true;

@@ -3,7 +3,6 @@
  * (scheduled time) in the cluster. `client.cron` uses the same keys, so a schedule can move between the two APIs.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { createDeferred } from '#common/deferred.js';
 import { ScheduleKeys, slotIn, slotText } from '#common/recipes/schedule-keys.js';
 import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
 import { cmp, get } from '../../api/txn.js';
@@ -218,7 +217,7 @@ export class ClusterCron implements AsyncDisposable {
   /** Claims the run at `slot`. Resolves with true once the job may start, or false if it must not run here. */
   #take(slot: number, claim: ClaimConditions): Promise<boolean> {
     const { startWithin, local } = this.#policy;
-    const decided = createDeferred<void>();
+    const decided = Promise.withResolvers<void>();
     this.#decided = decided.promise;
     return new Promise((resolve, reject) => {
       const task = { external: { library: 'node-cron', isCurrent: () => this.#isInsideJob() }, isRecorded: true };

@@ -1,5 +1,4 @@
 /** The scheduler loop of one instance: watches a schedule's keys, sleeps until a run is due, and competes for it. */
-import { createDeferred } from '#common/deferred.js';
 import { ScheduleKeys } from '#common/recipes/schedule-keys.js';
 import { cmp, type Condition } from '../../api/txn.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
@@ -73,7 +72,7 @@ export class Schedule implements AsyncDisposable {
   readonly #task: Task = {};
   /** Settles when the schedule is closed and its runs have ended. */
   readonly #work: Promise<unknown>;
-  readonly #registration = createDeferred<void>();
+  readonly #registration = Promise.withResolvers<void>();
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
   /** Whether this instance's last run has exceeded its `progressTimeout`. The other instances then go first. */
   #hasStalled = false;
@@ -166,7 +165,7 @@ export class Schedule implements AsyncDisposable {
   async #untilClosed(work: () => Promise<void>): Promise<void> {
     const { clock, random } = this.#args.deps;
     const { signal } = this.#closing;
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         await work();
         failures = 0;

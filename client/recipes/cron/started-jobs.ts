@@ -2,7 +2,6 @@
  * Tracks the outcome of the jobs that `node-cron` runs. `node-cron` reports when a job ends, but not whether it threw.
  * The error appears only in the job's context, and in a logger call that does not identify the job.
  */
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { CronRun } from './run.js';
 
 /** The fields that Quorate uses of the context that `node-cron` passes to a job. */
@@ -15,7 +14,7 @@ export interface TaskContext {
 
 interface Started {
   readonly run: CronRun;
-  readonly ended: Deferred<void>;
+  readonly ended: PromiseWithResolvers<void>;
   /** The `execution` of the job's TaskContext. Undefined until the job passes that context to `runOf`. */
   execution: object | undefined;
   /**
@@ -36,7 +35,7 @@ export class StartedJobs {
 
   /** Tracks a cron run. The returned promise resolves when its job function succeeds, and rejects when it throws. */
   start(run: CronRun): Promise<void> {
-    const ended = createDeferred<void>();
+    const ended = Promise.withResolvers<void>();
     this.#bySlot.set(run.scheduledAt.getTime(), { run, ended, execution: undefined, thrown: undefined });
     return ended.promise;
   }

@@ -1,5 +1,4 @@
 /** The lifecycle that mirrors and configurations share: one watch in the background, listeners, and a final error. */
-import { createDeferred } from '#common/deferred.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { withTimeout } from '../../calls/waiting.js';
@@ -66,7 +65,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
 
   /** @internal Starts the watch, and waits for the first complete state. There is no default timeout. */
   async start({ signal, timeout }: CallOptions): Promise<this> {
-    const loaded = createDeferred<void>();
+    const loaded = Promise.withResolvers<void>();
     void this.#follow(loaded.resolve).then(() => loaded.reject(this.#ended.signal.reason));
     try {
       await withTimeout(this.#deps.clock, { signal, timeout }, loaded.promise, `${this.#name} did not load in time`);

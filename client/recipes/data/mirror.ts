@@ -1,5 +1,4 @@
 import { isUtf8 } from 'node:buffer';
-import { createDeferred } from '#common/deferred.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { WatchBatch } from '../../api/watch.js';
@@ -153,7 +152,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
         const left = timeLeft(clock, { signal, timeout: options.timeout });
         for (let waitMs = PROBE_MS; this.revision < revision; waitMs = Math.min(2 * waitMs, PROBE_MS_MAX)) {
           const timeout = Math.min(waitMs, left().timeout ?? Infinity);
-          const { promise, resolve } = createDeferred<void>();
+          const { promise, resolve } = Promise.withResolvers<void>();
           this.#waiters.add(resolve);
           try {
             await withTimeout(clock, { signal, timeout }, promise);

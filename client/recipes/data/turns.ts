@@ -1,5 +1,4 @@
 /** Schedules the retries of one transaction: after a conflict, it takes turns with the client's other updates of the key. */
-import { createDeferred } from '#common/deferred.js';
 import { changing } from '../../api/kv.js';
 import { pause, pauseAfterConflict, type TimeLeft } from '../../calls/waiting.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
@@ -97,7 +96,7 @@ export class Turns {
     // A nested transaction would pause during the turn of the enclosing update.
     const mayPause = this.#sharesBackoff && changing.active.length === 0;
     for (;;) {
-      const { promise: passed, resolve: pass } = createDeferred<void>();
+      const { promise: passed, resolve: pass } = Promise.withResolvers<void>();
       await new Promise<void>((start, reject) => {
         const holdTurn = (): Promise<void> => {
           start();

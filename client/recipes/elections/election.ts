@@ -1,4 +1,3 @@
-import { createDeferred } from '#common/deferred.js';
 import { closableIterator } from '../../api/closable-iterator.js';
 import type { ProgressOptions } from '../../api/progress.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -324,7 +323,7 @@ export class Election {
     body: Body<Result>,
     { signal, forceResign, progressTimeout, stopTimeout = OVERRUN_MS }: LeadOptions,
   ): Promise<Served<Result>> {
-    const settled = createDeferred<void>();
+    const settled = Promise.withResolvers<void>();
     let hasStalled = false;
     let hasThrownAfterLoss = false;
     let isErrorLogged = false;

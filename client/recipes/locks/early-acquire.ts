@@ -4,7 +4,6 @@
  */
 import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError } from '../../core/quorate-error.js';
-import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { type AcquireResponse, grantRelease } from '../../wire/grant-wire.js';
 import type { Request } from '../../wire/request.js';
@@ -18,7 +17,7 @@ interface EarlyDeps extends ReleaseDeps {
 
 export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadlineAt: number }> {
   readonly #deps: EarlyDeps;
-  readonly #canceling = new CallSignal();
+  readonly #canceling = new AbortController();
   readonly #response: Promise<AcquireResponse>;
   #isReceived = false;
 
@@ -29,12 +28,12 @@ export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadli
   ) {
     this.#deps = deps;
     const timeout = Math.min(attempt.deadlineAt - deps.clock.now(), ATTEMPT_MS);
-    this.#response = deps.caller.call(request, { signal: this.#canceling, timeout });
+    this.#response = deps.caller.call(request, { signal: this.#canceling.signal, timeout });
     this.#response.catch(() => undefined);
   }
 
   get isWithdrawn(): boolean {
-    return this.#canceling.aborted;
+    return this.#canceling.signal.aborted;
   }
 
   /** Returns the response on the first call, and undefined for a retry, which must send the request again. */

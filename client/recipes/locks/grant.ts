@@ -1,5 +1,4 @@
 import type { LoggerDeps } from '../../lib/logger.js';
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Lease } from '../../api/lease.js';
 import { withDrift } from '../../api/lease-revoker.js';
 import { Op } from '../../api/txn.js';
@@ -125,7 +124,7 @@ export class Grant implements AsyncDisposable {
   /** Set if the release need not wait for the cluster's response. */
   #background: BackgroundReleases | undefined;
   /** Set while a transaction with `releaseOp` is pending. */
-  #txn: Deferred<void> | undefined;
+  #txn: PromiseWithResolvers<void> | undefined;
 
   /** @internal */
   constructor(args: GrantArgs) {
@@ -381,7 +380,7 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   beginTxn(): void {
-    this.#txn = createDeferred();
+    this.#txn = Promise.withResolvers();
     this.#isProved = this.#lease.proveAlive();
     this.#on('commit');
   }

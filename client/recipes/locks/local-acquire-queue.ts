@@ -1,5 +1,4 @@
 /** Queues the acquire calls of a mutex object with `keepFor` in call order. A waiter in the cluster would end the caching. */
-import { createDeferred } from '#common/deferred.js';
 import { BLOCKED_MS } from '#common/work-outcomes.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { leaseTermsOf } from '../../core/lease-terms.js';
@@ -60,7 +59,7 @@ export class LocalAcquireQueue {
     if (this.#waiting.size >= WAITING_MAX)
       throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls can be queued` });
     const deadlineAt = clock.now() + timeout;
-    const { promise, resolve: start } = createDeferred<void>();
+    const { promise, resolve: start } = Promise.withResolvers<void>();
     this.#waiting.add(start);
     this.#reportWaiters();
     try {

@@ -3,7 +3,6 @@
  * requests and none for others. It then waits only until the earlier requests are submitted to the session, which
  * applies writes in order, so a burst still travels in one batch.
  */
-import { createDeferred } from '#common/deferred.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -66,7 +65,7 @@ export class RequestOrder {
       isNext: () => queue?.[0] === own,
       wait: async (options) => {
         if (queue?.[0] === own) return;
-        const { promise, resolve } = createDeferred<void>();
+        const { promise, resolve } = Promise.withResolvers<void>();
         own.wake = resolve;
         await withTimeout(this.#clock, options, promise, 'an earlier request for the lock still waits for its lease');
       },

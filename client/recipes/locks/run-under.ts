@@ -47,8 +47,7 @@ export const RUN_OPTIONS: NamesOf<RunOptions> = {
 
 /** The result of `tryRun`: the callback's result, or `acquired: false` if the callback was not called. */
 export type TryRunResult<Result> =
-  | { readonly acquired: true; readonly result: Result }
-  | { readonly acquired: false; readonly result?: undefined };
+  { readonly acquired: true; readonly result: Result } | { readonly acquired: false; readonly result?: undefined };
 
 /** The dependencies of a callback under a lock. */
 export interface RunDeps extends Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger' | 'state'> {

@@ -1,5 +1,4 @@
 import { isUtf8 } from 'node:buffer';
-import { createDeferred } from '#common/deferred.js';
 import { evictionError } from '../../core/lock-loss.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -83,7 +82,7 @@ export class WebLocks {
     const { name, mode, ifAvailable, steal, callback } = request;
     const options = ifAvailable ? { timeout: this.#deps.timeoutMs, ...request.options } : request.options;
     const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal } as const;
-    const abandoned = createDeferred<never>();
+    const abandoned = Promise.withResolvers<never>();
     let lock: WebLock | undefined;
     const body = (grant: Grant): unknown => {
       lock = Object.assign(grant, { name, qualifiedName: this.#namespace + name, mode });

@@ -116,8 +116,10 @@ export class DueJobs {
   /** One schedule can fail a shared transaction, so each is then tried alone. */
   async #commit(due: readonly Due[], outcomes: Map<string, Outcome>, options: CallOptions): Promise<void> {
     const failure = await this.#tryCommit(due, options);
-    if (failure !== undefined && due.length > 1)
-      return void (await Promise.all(due.map((one) => this.#commit([one], outcomes, options))));
+    if (failure !== undefined && due.length > 1) {
+      await Promise.all(due.map((one) => this.#commit([one], outcomes, options)));
+      return undefined;
+    }
     for (const { state, nextAt } of due) outcomes.set(state.id, failure ?? { kind: 'next', at: nextAt });
   }
 

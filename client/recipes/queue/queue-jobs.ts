@@ -113,7 +113,7 @@ export class QueueJobs {
     const { deps, keys } = this.#store;
     const range = { prefix: `${keys.waiting}${groupId}/` };
     let startedAt = Infinity;
-    for (let deleted = 0; ; ) {
+    for (let deleted = 0; ;) {
       const { entries, revision } = await deps.kv.list(range, { ...left(), limit: DELETED_JOBS_MAX });
       startedAt = Math.min(startedAt, revision);
       const jobs = entries.filter(({ modRevision }) => modRevision <= startedAt);

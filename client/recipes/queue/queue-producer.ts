@@ -2,7 +2,6 @@
  * Sends the jobs of `add`. The jobs of a group keep the order of their calls. The first call in a turn of the event loop is
  * sent at once, and further ones share transactions, unless requests are traced: a request has only one parent span.
  */
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import { areRequestsTraced } from '../../api/tracing.js';
 import type { Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -25,7 +24,7 @@ interface Call {
   readonly job: NewJob;
   readonly group: string | undefined;
   readonly left: TimeLeft;
-  readonly added: Deferred<boolean>;
+  readonly added: PromiseWithResolvers<boolean>;
 }
 
 interface Batch {
@@ -54,7 +53,7 @@ export class QueueProducer {
   /** Exists from the first call of a turn of the event loop until its end. */
   #batch: Batch | undefined;
   /** Exists while calls are pending. `client.close` waits for `ended`, because a job may not have been sent yet. */
-  #pending: { count: number; readonly ended: Deferred<void> } | undefined;
+  #pending: { count: number; readonly ended: PromiseWithResolvers<void> } | undefined;
 
   constructor(deps: WorkDeps) {
     this.#deps = deps;
@@ -67,7 +66,7 @@ export class QueueProducer {
     left: TimeLeft,
   ): Promise<{ id: string; added: boolean }> {
     const submit = async (): Promise<Call> => {
-      const call = { job: await preparing, group, left, added: createDeferred<boolean>() };
+      const call = { job: await preparing, group, left, added: Promise.withResolvers<boolean>() };
       for (let earlier = this.#trySubmit(call); earlier !== undefined; earlier = this.#trySubmit(call))
         await withTimeout(this.#deps.clock, left(), earlier, 'timed out behind earlier jobs of the group');
       return call;
@@ -87,7 +86,7 @@ export class QueueProducer {
   #keepClientOpen(): (() => void) | undefined {
     const { tasks } = this.#deps;
     if (tasks.stopSignal.aborted) return undefined;
-    const pending = (this.#pending ??= { count: 0, ended: createDeferred<void>() });
+    const pending = (this.#pending ??= { count: 0, ended: Promise.withResolvers<void>() });
     if ((pending.count += 1) === 1) void tasks.track({}, pending.ended.promise);
     return () => {
       if ((pending.count -= 1) > 0) return;

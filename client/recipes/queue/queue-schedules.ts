@@ -93,7 +93,7 @@ export class QueueSchedules {
   /** Adds a job now. Returns its ID, or undefined if an earlier job of the schedule waits or runs. */
   async trigger(id: string, left: TimeLeft): Promise<string | undefined> {
     const store = this.#store;
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const [state] = await readSchedules(store, [id], left());
       if (state === undefined)
         throw new QuorateError('KEY_NOT_FOUND', { detail: `${store.label} has no schedule ${JSON.stringify(id)}` });

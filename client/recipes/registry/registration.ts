@@ -1,5 +1,4 @@
 /** Keeps the key of one service instance, and its DNS record, equal to the instance's state. */
-import { createDeferred } from '#common/deferred.js';
 import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from '#common/recipes/registry.js';
 import { cmp, del, put } from '../../api/txn.js';
 import { stringifyForSchema } from '../../api/json-loss.js';
@@ -79,7 +78,7 @@ export class Registration implements AsyncDisposable {
   /** The store's revision just before the first write. Of two registrations with one ID, the later one has the key. */
   #since = 0;
   /** Resolves when the cluster next has the current state, or the registration has ended. */
-  #stored = createDeferred<void>();
+  #stored = Promise.withResolvers<void>();
 
   /** @internal */
   constructor(deps: WorkDeps, service: string, options: RegisterOptions) {
@@ -148,7 +147,7 @@ export class Registration implements AsyncDisposable {
   /** @internal Waits for the first check and the first write. */
   async start(): Promise<this> {
     const { ttl, releaseOnDisconnect, outageGrace, timeout, signal, check } = this.#options;
-    const checked = createDeferred<void>();
+    const checked = Promise.withResolvers<void>();
     const spec = {
       name: this.#name,
       signal: this.signal,
@@ -224,7 +223,7 @@ export class Registration implements AsyncDisposable {
       if (writes.length === 0) {
         this.#hasRegistered = true;
         this.#stored.resolve();
-        this.#stored = createDeferred();
+        this.#stored = Promise.withResolvers();
         return;
       }
       const ops = writes.map(({ key, value }) => (value === undefined ? del(key) : put(key, value, { lease })));

@@ -119,7 +119,7 @@ export class Registry {
         mirror.onChange(() => changes.notify()),
         onAbort(mirror.signal, () => changes.notify()),
       );
-      for (let last: InstanceList | undefined; !signal.aborted; ) {
+      for (let last: InstanceList | undefined; !signal.aborted;) {
         mirror.signal.throwIfAborted();
         const { count } = changes;
         const { ready, unavailable } = this.#list(mirror);

@@ -1,6 +1,5 @@
 /** The effects of `client.close` that depend on what a running callback awaits. See contributing/recipe-contract.md. */
 import { AsyncResource } from 'node:async_hooks';
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Caller } from '../../calls/caller.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import { usableOptions } from '../../core/option-names.js';
@@ -22,7 +21,7 @@ interface CloseCall {
   /** The callers that an async stack trace has shown to await the call. */
   awaiting: readonly Task[];
   /** Resolves when `awaiting` is final. */
-  readonly decided: Deferred<void>;
+  readonly decided: PromiseWithResolvers<void>;
 }
 
 interface ClosingDeps {
@@ -34,9 +33,9 @@ interface ClosingDeps {
 
 export class Closing {
   readonly #deps: ClosingDeps;
-  readonly #closed = createDeferred<void>();
+  readonly #closed = Promise.withResolvers<void>();
   /** Resolves before `#closed`, and wakes the pending loops. */
-  readonly #disconnected = createDeferred<void>();
+  readonly #disconnected = Promise.withResolvers<void>();
   #pendingLoops = 0;
   #hasAbandoned = false;
   #state: 'open' | 'closing' | 'closed' = 'open';
@@ -109,7 +108,7 @@ export class Closing {
   #callInCallback(isFirst: boolean): Promise<void> {
     const { tasks } = this.#deps;
     const callers = tasks.callers();
-    const call: CloseCall = { callers, awaiting: [], decided: createDeferred() };
+    const call: CloseCall = { callers, awaiting: [], decided: Promise.withResolvers() };
     const result = this.#waitInCallback(call, isFirst);
     const wait = AsyncResource.bind(async () => {
       await this.#untilAwaited(call);

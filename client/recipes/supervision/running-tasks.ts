@@ -1,10 +1,8 @@
 /** Tracks a client's running callbacks and workers, so that `client.close` can stop them and wait for them. */
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { awaitingCallSites } from './async-stack.js';
-import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { PauseMonitor } from './pause-monitor.js';
 import { stopReason } from './stopping.js';
@@ -72,7 +70,7 @@ export class RunningTasks {
   readonly #closers = new Set<Task>();
   readonly #stopping = new AbortController();
   readonly #linked = new WeakMap<AbortSignal, AbortSignal>();
-  #changed: Deferred<void> | undefined;
+  #changed: PromiseWithResolvers<void> | undefined;
   #isClosed = false;
 
   get isClosed(): boolean {
@@ -134,16 +132,16 @@ export class RunningTasks {
         throw this.stopSignal.aborted ? refusal() : error;
       }
     }
-    const ending = new CallSignal();
+    const ending = new AbortController();
     const forgetSignal = onAbort(signal, () => ending.abort(signal?.reason));
     const forgetStop = onAbort(
       this.stopSignal,
       () => callers.some((task) => this.has(task)) || ending.abort(refusal()),
     );
     try {
-      return await wait(ending);
+      return await wait(ending.signal);
     } catch (error) {
-      throw ending.aborted && signal?.aborted !== true ? ending.reason : error;
+      throw ending.signal.aborted && signal?.aborted !== true ? ending.signal.reason : error;
     } finally {
       forgetSignal();
       forgetStop();
@@ -226,7 +224,7 @@ export class RunningTasks {
   }
 
   async #until(isDone: () => boolean): Promise<void> {
-    while (!isDone()) await (this.#changed ??= createDeferred()).promise;
+    while (!isDone()) await (this.#changed ??= Promise.withResolvers()).promise;
   }
 
   #add(task: Task): void {

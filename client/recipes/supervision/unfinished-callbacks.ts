@@ -2,7 +2,6 @@
  * The registry of a client's unfinished callbacks. It keeps the process from running work beside its own earlier callback,
  * counts the callbacks that have outlived their ownership, and decides `isLive`.
  */
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Lease } from '../../api/lease.js';
 import type { ClientState } from '../../calls/caller.js';
 import { type TimeLeft, waitAtMost, withTimeout } from '../../calls/waiting.js';
@@ -50,14 +49,14 @@ interface Stuck {
 interface Running {
   readonly lease: Lease;
   /** Set by the first wait. */
-  wait?: { readonly ended: Deferred<void>; readonly until: number };
+  wait?: { readonly ended: PromiseWithResolvers<void>; readonly until: number };
 }
 
 export class UnfinishedCallbacks {
   /** The latest running callback for each piece of work, by a unique description such as `the schedule "sync"`. */
   readonly #running = new Map<string, Running>();
   readonly #stuck = new Set<Stuck>();
-  #nextRemoval: Deferred<void> | undefined;
+  #nextRemoval: PromiseWithResolvers<void> | undefined;
   #timer: Timer | undefined;
   /** Set when something is first stuck. */
   #deps: RegistryDeps | undefined;
@@ -96,7 +95,7 @@ export class UnfinishedCallbacks {
     const callback = this.#running.get(work);
     if (callback === undefined || !callback.lease.wasLostInOutage) return 0;
     const startedAt = clock.now();
-    callback.wait ??= { ended: createDeferred(), until: clock.now() + EARLIER_CALLBACK_MS_MAX };
+    callback.wait ??= { ended: Promise.withResolvers(), until: clock.now() + EARLIER_CALLBACK_MS_MAX };
     const { ended, until } = callback.wait;
     await waitAtMost(clock, until - clock.now(), ended.promise, signal);
     const waitedMs = Math.min(clock.now() - startedAt, EARLIER_CALLBACK_MS_MAX);
@@ -133,7 +132,7 @@ export class UnfinishedCallbacks {
     const withdrawReason = this.addRestartReason(deps, () => keptOutOf(work));
     try {
       while (this.blocking(work).length > 0)
-        await withTimeout(deps.clock, left(), (this.#nextRemoval ??= createDeferred()).promise, detail);
+        await withTimeout(deps.clock, left(), (this.#nextRemoval ??= Promise.withResolvers()).promise, detail);
     } finally {
       withdrawReason();
     }

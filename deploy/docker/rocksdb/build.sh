@@ -1,7 +1,7 @@
 #!/bin/sh
 # build.sh ENGINE
-# Leaves the package rocksdb in node_modules, compiled for this machine. Its prebuilt binding aborts on Node.js 21 and
-# newer, and there is none for arm64. With the ENGINE classic-level, node_modules stays empty.
+# Leaves the package rocksdb in node_modules, compiled for this machine. Its prebuilt binding aborts the process.
+# With the ENGINE classic-level, node_modules stays empty.
 set -eu
 
 mkdir node_modules

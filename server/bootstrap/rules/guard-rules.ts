@@ -26,8 +26,7 @@ export interface GuardedMember {
 
 /** `confirm` removes the guard permanently. A member without a guard never stops: it can only `report` a conflict. */
 export type GuardDecision =
-  | { readonly kind: 'serve' | 'confirm' }
-  | { readonly kind: 'stop' | 'report'; readonly conflict: ClusterConflict };
+  { readonly kind: 'serve' | 'confirm' } | { readonly kind: 'stop' | 'report'; readonly conflict: ClusterConflict };
 
 export function decideGuard(member: GuardedMember): GuardDecision {
   const { guard, clusterId, isConfirmed } = member;

@@ -24,8 +24,7 @@ export interface JoiningMember {
 }
 
 export type JoinDecision =
-  | { readonly kind: 'joined'; readonly joined: Joined }
-  | { readonly kind: 'bootstrap' | 'wait' };
+  { readonly kind: 'joined'; readonly joined: Joined } | { readonly kind: 'bootstrap' | 'wait' };
 
 export function decideJoin(member: JoiningMember): JoinDecision {
   const { peerUrls, offer, descriptions, isOnlyInitialMember, mayBootstrap } = member;

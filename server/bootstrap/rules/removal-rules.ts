@@ -12,8 +12,7 @@ export interface UsedDisk {
 }
 
 export type StartDecision =
-  | { readonly kind: 'start' | 'removed' }
-  | { readonly kind: 'force'; readonly clusterId: bigint };
+  { readonly kind: 'start' | 'removed' } | { readonly kind: 'force'; readonly clusterId: bigint };
 
 export function decideStart({ identity, isForced, random }: UsedDisk): StartDecision {
   if (isForced) return { kind: 'force', clusterId: successorId(identity.clusterId, 'forced', random) };

@@ -162,7 +162,14 @@ export class ConsoleHttp {
     const isSecure = request.socket instanceof TLSSocket || request.headers.origin?.startsWith('https:') === true;
     response.setHeader(
       'set-cookie',
-      stringifySetCookie(this.#cookie, value, { ...lifetime, httpOnly: true, sameSite: 'strict', secure: isSecure }),
+      stringifySetCookie({
+        name: this.#cookie,
+        value,
+        ...lifetime,
+        httpOnly: true,
+        sameSite: 'strict',
+        secure: isSecure,
+      }),
     );
     return { status: 200, body: {} };
   }

@@ -5,7 +5,6 @@
 import { yieldToEventLoop } from '../../lib/clock.js';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { createDeferred } from '#common/deferred.js';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { tooLargeText } from '../../rpc/framing/message-frame.js';
@@ -86,7 +85,7 @@ export class Gateway {
     const { metadata, from } = callerOf(request, inProcess);
     if (message.length > messageBytesMax) throw new BadBody(413, tooLargeText(message.length, messageBytesMax));
     const timeoutMs = timeoutIn(request);
-    const { promise, resolve, reject } = createDeferred<void>();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
     const over = inProcess.unary(method.path, message, { metadata, from, timeoutMs }, (status, answer) => {
       if (answer === undefined) resolve(fail(exchange, status));
       else this.#sendJson(exchange, method, answer).then(resolve, reject);

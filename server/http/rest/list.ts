@@ -70,7 +70,7 @@ class Listing {
     };
     while (this.#from !== undefined) {
       const { kvs, more } = await this.#range(wanted, this.#from);
-      for (let at = 0; at < kvs.length; ) {
+      for (let at = 0; at < kvs.length;) {
         if (this.#isFull) {
           this.last = last;
           return;

@@ -46,7 +46,7 @@ export async function watchKeys(exchange: Exchange, target: Target, calls: Calls
   const key = target.name.length === 0 ? Buffer.of(0) : target.name;
   const range = { key, rangeEnd: isPrefix ? ownCopy(endOfPrefix(target.name)) : Buffer.alloc(0) };
   const start = from === 0n || awaitsFuture ? { from, needsResync: false } : await startOf(calls, key, from);
-  void new KeyWatch(exchange, range, start, calls, deps);
+  new KeyWatch(exchange, range, start, calls, deps);
 }
 
 /**

@@ -6,7 +6,6 @@
  * published URL shows that a cluster is in use. There the operator must enable authentication, because doing so rejects
  * every running client without credentials.
  */
-import { createDeferred } from '#common/deferred.js';
 import type { Timer } from '../../lib/clock.js';
 import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import { ROOT } from '../../state/model/auth-records.js';
@@ -32,8 +31,8 @@ export class InitialRoot {
   readonly #deps: InitialRootDeps;
   readonly #readPassword: () => string;
   readonly #requests: Requests;
-  readonly #opened = createDeferred<void>();
-  readonly #decided = createDeferred<void>();
+  readonly #opened = Promise.withResolvers<void>();
+  readonly #decided = Promise.withResolvers<void>();
   #isOpen = false;
   #isStopped = false;
   #reason = WAITING;

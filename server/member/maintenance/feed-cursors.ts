@@ -32,7 +32,7 @@ export class FeedCursors {
     };
     node.machine.visitKeys(this.#lowestKey, 1, visit);
     if (lowest <= node.machine.compactedRevision) return lowest;
-    for (let next: ByteString | undefined = ''; ; ) {
+    for (let next: ByteString | undefined = ''; ;) {
       next = node.machine.visitKeys(next, SLICE_KEYS, visit);
       if (next === undefined) return lowest;
       await new Promise<void>((resolve) => void clock.setTimer(resolve, 0));

@@ -1,5 +1,4 @@
 /** Adapts a watch stream to `for await`, for the lock and election services that run inside the member. */
-import { createDeferred } from '#common/deferred.js';
 import { abortError } from '../../lib/aborted.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -15,7 +14,7 @@ export async function* watchOutputs(
   specs: readonly WatchSpec[],
   { signal, caller }: RequestOptions = {},
 ): AsyncGenerator<WatchOutput, never> {
-  let wake = createDeferred<void>();
+  let wake = Promise.withResolvers<void>();
   let failure: QuorateError | undefined;
   const fail = (error: QuorateError): void => {
     failure = error;
@@ -36,7 +35,7 @@ export async function* watchOutputs(
   try {
     for (const spec of specs) stream.create(spec);
     for (;;) {
-      wake = createDeferred();
+      wake = Promise.withResolvers();
       if (failure !== undefined) throw failure;
       const output = stream.take();
       isWaiting = output === undefined;

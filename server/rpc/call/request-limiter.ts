@@ -3,7 +3,6 @@
  * request over a limit fails with TOO_MANY_REQUESTS. Shutdown uses it to wait for the last request.
  */
 import { getHeapStatistics } from 'node:v8';
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { HeapAccount } from '../../lib/heap-account.js';
 
@@ -26,7 +25,7 @@ export class RequestLimiter {
   #inFlight = 0;
   #bytesHeld = 0;
   #isClosed = false;
-  #idle: Deferred<void> | undefined;
+  #idle: PromiseWithResolvers<void> | undefined;
 
   /** This class counts encoded bytes, which are outside the heap. Each request reserves what it decodes in `heap`. */
   constructor(readonly heap = new HeapAccount()) {}
@@ -78,7 +77,7 @@ export class RequestLimiter {
   /** Rejects all new requests, and resolves when the requests in flight have finished. */
   close(): Promise<void> {
     this.#isClosed = true;
-    this.#idle ??= createDeferred();
+    this.#idle ??= Promise.withResolvers();
     if (this.#inFlight === 0) this.#idle.resolve();
     return this.#idle.promise;
   }

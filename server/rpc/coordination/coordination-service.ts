@@ -1,6 +1,5 @@
 /** The gRPC service quorate.v1.Coordination: locks, semaphores and elections. */
 import { CoordinationDefinition, GrantObserveRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import { createDeferred } from '#common/deferred.js';
 import { ownCopy } from '#common/own-copy.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -136,7 +135,7 @@ function listing(reply: QueuesReply & Partial<RankedReply>, context: CallContext
 function serveObserve(deps: CoordinationDeps): void {
   const { observe: method } = CoordinationDefinition.methods;
   deps.streams.serve(CoordinationDefinition, method, (stream) => {
-    const request = createDeferred<Buffer>();
+    const request = Promise.withResolvers<Buffer>();
     let hasRequest = false;
     const writer = openStream(stream, { ...deps, followsChanges: true }, method.name, async (responses, options) => {
       const { signal } = options;

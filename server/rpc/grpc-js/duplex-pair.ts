@@ -25,7 +25,7 @@ class End extends Duplex {
   }
 
   override _destroy(error: Error | null, destroyed: (error: Error | null) => void): void {
-    // An error makes the other session discard its open streams. After a plain close, Node.js 22 tries to finish them,
+    // An error makes the other session discard its open streams. After a plain close, Node.js tries to finish them,
     // and its writes to the closed connection can fail an internal assertion, as an uncaught exception.
     this.other
       ?.on('error', () => undefined)

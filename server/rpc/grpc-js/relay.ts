@@ -22,7 +22,7 @@ import { hasGrpcContentType } from '../framing/headers.js';
 
 /**
  * Maximum open plus reset streams on one in-memory HTTP/2 session, after which a new session is started. Node.js closes
- * a server session after a burst of 1,000 stream resets, and Node.js 20 cannot raise that limit.
+ * a server session after a burst of 1,000 stream resets.
  */
 const SESSION_RESETS_MAX = 500;
 

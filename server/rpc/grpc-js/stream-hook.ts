@@ -54,7 +54,7 @@ function limitPartialMessages(stream: ServerHttp2Stream, budget: MemoryBudget): 
   let received = 0;
   let length = 0;
   const count = (chunk: Buffer): void => {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const isPrefix = received < FRAME_HEADER_BYTES;
       if (isPrefix && received > 0) length = length * 256 + chunk.readUInt8(at);
       const step = isPrefix ? 1 : Math.min(chunk.length - at, FRAME_HEADER_BYTES + length - received);

@@ -3,7 +3,6 @@
  * after its handshake, and can close them all. They do not interpret HTTP or gRPC.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { createDeferred } from '#common/deferred.js';
 import { type EndpointUrl, isSecure } from '../../lib/endpoint-url.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
@@ -35,7 +34,7 @@ export class Listeners {
   readonly #hosts: LocalTally;
   /** Open connections by listen address. The two sockets of `0.0.0.0` share one count, and so one limit. */
   readonly #open = new Map<string, number>();
-  #allClosed = createDeferred<void>();
+  #allClosed = Promise.withResolvers<void>();
 
   constructor(deps: ListenersDeps) {
     this.#deps = deps;

@@ -77,7 +77,7 @@ export class FrameAdmission {
 /** Decodes only the fields of a request that its failure needs. */
 export function decodeRequestNumbers(bytes: Uint8Array): Request {
   const request = Request.create();
-  for (const reader = new BinaryReader(bytes); reader.pos < reader.len; ) {
+  for (const reader = new BinaryReader(bytes); reader.pos < reader.len;) {
     const [field, wireType] = reader.tag();
     if (wireType !== WireType.Varint) reader.skip(wireType, field);
     else if (field === fields.number) request.number = BigInt(reader.uint64());

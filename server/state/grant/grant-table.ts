@@ -347,7 +347,7 @@ export class GrantTable {
       const started: ExpiringEntry = { ...holder, expiresAtMs };
       this.#replace(holder, started);
     }
-    for (let freed = 0; freed < EXPIRE_NAMES_TARGET; ) {
+    for (let freed = 0; freed < EXPIRE_NAMES_TARGET;) {
       const holder = this.#expiring.firstDue(timeMs);
       if (holder === undefined) return;
       this.#end(holder, 'durationOver');

@@ -24,7 +24,7 @@ export function listChildren({ liveKeys }: Store, { prefix, dirBytes, fromKey, l
   const children: Children['children'][number][] = [];
   const end = exclusiveEnd(prefixKeyRange(prefix));
   let bytes = 0;
-  for (let from: ByteString | undefined = fromKey > prefix ? fromKey : prefix; from !== undefined; ) {
+  for (let from: ByteString | undefined = fromKey > prefix ? fromKey : prefix; from !== undefined;) {
     const key: ByteString | undefined = liveKeys.scan(from, end, 0, () => true);
     if (key === undefined) break;
     // A slash at the start of a name, as in `/a`, is part of the name. No child is wider than the authorized prefix.

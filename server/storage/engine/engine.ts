@@ -103,13 +103,7 @@ export interface EngineIterator {
 }
 
 export type EngineErrorCode =
-  | 'LOCKED'
-  | 'CLOSED'
-  | 'NO_SPACE'
-  | 'CORRUPTION'
-  | 'IO'
-  | 'INVALID_ARGUMENT'
-  | 'UNSUPPORTED';
+  'LOCKED' | 'CLOSED' | 'NO_SPACE' | 'CORRUPTION' | 'IO' | 'INVALID_ARGUMENT' | 'UNSUPPORTED';
 
 export class EngineError extends CodedError<EngineErrorCode> {
   override readonly name = 'EngineError';

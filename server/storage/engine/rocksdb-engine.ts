@@ -1,5 +1,5 @@
 /**
- * The RocksDB engine, built on the `rocksdb` package. Importing that binding on an unsupported Node.js version aborts
+ * The RocksDB engine, built on the `rocksdb` package. Importing the package before it is compiled aborts
  * the process, so only `open` imports it, and callers must consult choose-engine.ts first. GuardedEngine validates
  * arguments and call order.
  */

@@ -13,7 +13,7 @@ export async function inSlices<T>(
   take: (slice: readonly T[]) => void,
   pause: Pause,
 ): Promise<void> {
-  for (let from = 0; from < items.length; ) {
+  for (let from = 0; from < items.length;) {
     const end = endOfSlice(items, from, bytesOf);
     take(items.slice(from, end));
     await pause();

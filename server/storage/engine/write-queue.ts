@@ -10,7 +10,6 @@
  *   U2 unsynced, fsynced  WAL: U1 [U1 U2]   if the first U1 is lost, the second one restores it
  *   S3 synced             WAL: ... [S3]     all earlier writes were durable before S3 was issued
  */
-import { createDeferred, type Deferred } from '#common/deferred.js';
 import { isDiskFull } from '../files.js';
 import { EngineError, engineLimits, type EngineOp } from './engine.js';
 
@@ -36,7 +35,7 @@ interface WaitingBatch {
   readonly ops: Batch;
   readonly bytes: number;
   readonly sync: boolean;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 interface Group {
@@ -70,7 +69,7 @@ export class WriteQueue {
       const text = `${this.#waiting.length} batches are already queued, the limit is ${engineLimits.waitingBatchesMax}`;
       return Promise.reject(new EngineError('INVALID_ARGUMENT', text));
     }
-    const done = createDeferred<void>();
+    const done = Promise.withResolvers<void>();
     this.#waiting.push({ ops, bytes, sync, done });
     this.#running ??= this.#run();
     return done.promise;

@@ -1,12 +1,7 @@
 /** Tests the traces of cron runs, jobs, feed batches, partition runs and terms, in virtual time. */
 import { context, SpanStatusCode, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
-import {
-  BasicTracerProvider,
-  InMemorySpanExporter,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { type Client, QuorateError, workSet } from '../../../client/index.js';
@@ -70,7 +65,7 @@ afterAll(() => context.disable());
 
 async function startTraced() {
   const exporter = new InMemorySpanExporter();
-  const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
+  const tracerProvider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
   const cluster = await startCluster();
   const client = await cluster.connect('app', { logger: silentLogger });
   await client.queue('mail', NUMBERS).add(1);

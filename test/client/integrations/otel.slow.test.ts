@@ -7,12 +7,7 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics';
-import {
-  BasicTracerProvider,
-  InMemorySpanExporter,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect, put, workSet } from '../../../client/index.js';
@@ -26,7 +21,7 @@ import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
 import { nextResponse } from '../next-response.js';
 
 const spans = new InMemorySpanExporter();
-const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] });
+const tracerProvider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] });
 const metrics = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
 const reader = new PeriodicExportingMetricReader({ exporter: metrics, exportIntervalMillis: 3_600_000 });
 const meterProvider = new MeterProvider({ readers: [reader] });
@@ -227,14 +222,16 @@ it('OpenTelemetry instrumentation counts the snapshots and events of a change fe
 
 it("OpenTelemetry instrumentation propagates the trace ID to the member's slow request log", async () => {
   const slow: (LogFields | undefined)[] = [];
-  const warn = (message: string, fields?: LogFields): void => void (message === 'slow request' && slow.push(fields));
+  const warn = (message: string, fields?: LogFields): void => {
+    if (message === 'slow request') slow.push(fields);
+  };
   const busy = await startServer({ dataDir: ':memory:' }, { logger: { ...silentLogger, warn } });
   const user = await connect(busy, { timeout: 15_000 });
   // Keep the process busy at each stage of a request in turn.
   for (let stage = 0; stage < 8; stage += 1) {
     const written = user.kv.put('k', 'v');
     for (let turn = 0; turn < stage; turn += 1) await new Promise((resolve) => setImmediate(resolve));
-    for (const end = performance.now() + 150; performance.now() < end; );
+    for (const end = performance.now() + 150; performance.now() < end;);
     await written;
   }
   await user.close();

@@ -135,7 +135,7 @@ process.on('message', (message: ToHolder) => {
         return report({ kind: 'released' });
       case 'end':
         await client.close();
-        process.disconnect();
+        process.disconnect?.();
     }
   })();
 });

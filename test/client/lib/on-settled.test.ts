@@ -1,11 +1,10 @@
 import { expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { onSettled } from '../../../client/lib/on-settled.js';
 
 it.each(['resolve', 'reject'] as const)(
   'onSettled (a removable promise handler) calls %s only on handlers that were not removed',
   async (end) => {
-    const work = createDeferred<Error>();
+    const work = Promise.withResolvers<Error>();
     const calls: string[] = [];
     const wait = (name: string) =>
       onSettled(work.promise, {

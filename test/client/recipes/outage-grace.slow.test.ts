@@ -1,7 +1,6 @@
 /** Tests `outageGrace` in every recipe that runs a callback under a lease of its own. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, type Grant, put, whenHeld } from '../../../client/index.js';
-import { createDeferred } from '../../../common/deferred.js';
 import { queueKeys } from '../../../common/recipes/queue.js';
 import { ownerKey } from '../../../common/recipes/partitions.js';
 import { testCluster } from '../../../testing/index.js';
@@ -122,8 +121,8 @@ async function beginOutage({ start }: Recipe) {
   const operator = await cluster.connect('operator');
   const calls: Handle[] = [];
   const errors: unknown[] = [];
-  const started = createDeferred<Handle>();
-  const finish = createDeferred<void>();
+  const started = Promise.withResolvers<Handle>();
+  const finish = Promise.withResolvers<void>();
   start(client, async (handle) => {
     calls.push(handle);
     handle.assertHeld();

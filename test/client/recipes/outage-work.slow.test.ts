@@ -1,7 +1,6 @@
 /** Tests what an outage does to finished and running work with default options. */
 import { describe, expect, it } from 'vitest';
 import { type Client, type CronOptions, QuorateError } from '../../../client/index.js';
-import { createDeferred } from '../../../common/deferred.js';
 import type { TestCluster } from '../../../testing/index.js';
 import { aborted, errorOf, never, startWithClients, waitFor } from '../fixture.js';
 
@@ -44,7 +43,7 @@ async function begin(start: Start) {
   const fixture = await startWithClients();
   const calls: Handle[] = [];
   const errors: unknown[] = [];
-  const finish = createDeferred<void>();
+  const finish = Promise.withResolvers<void>();
   const join = (client: Client): void =>
     void start(client, async (handle) => {
       if (calls.push(handle) === 1) await finish.promise;
@@ -122,7 +121,7 @@ describe('finished work that another process has taken', () => {
     const { cluster, other, finish } = await begin(recipes[name]);
     const mend = outages.isolation(cluster);
     finish.resolve();
-    const taken = createDeferred<Handle>();
+    const taken = Promise.withResolvers<Handle>();
     const hold = (handle: Handle): Promise<void> => {
       taken.resolve(handle);
       return never();

@@ -24,7 +24,7 @@ class CountingServer {
       this.sessions.add(session);
       session.once('close', () => this.sessions.delete(session));
     });
-    this.#http2.on('stream', (stream) => this.#serve(stream));
+    this.#http2.on('stream', (stream: ServerHttp2Stream) => this.#serve(stream));
     await new Promise<void>((resolve) => this.#http2.listen(0, '127.0.0.1', resolve));
     return `127.0.0.1:${(this.#http2.address() as AddressInfo).port}`;
   }

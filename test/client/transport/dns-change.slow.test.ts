@@ -1,6 +1,6 @@
 /** Tests reconnecting when a host name resolves to a new address, as after a pod restart. */
 import { promises as dns } from 'node:dns';
-import { createServer, type Http2Server, type ServerHttp2Session } from 'node:http2';
+import { createServer, type Http2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
@@ -17,7 +17,7 @@ class RefusingServer {
   /** Starts listening and returns the port. */
   async start(host: string, port = 0): Promise<number> {
     this.#http2.on('session', (session) => this.#sessions.push(session));
-    this.#http2.on('stream', (stream) => {
+    this.#http2.on('stream', (stream: ServerHttp2Stream) => {
       const refusal = { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '12' };
       stream.respond(refusal, { endStream: true });
     });

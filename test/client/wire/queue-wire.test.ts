@@ -6,7 +6,7 @@ import {
   EnqueueRequest,
   GroupEnqueueRequest,
 } from '@quorate/proto/etcd/kv.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { leaseIdFrom } from '../../../client/core/ids.js';
 import { ByteWriter } from '../../../client/wire/byte-writer.js';
@@ -24,10 +24,10 @@ function expectSameBytes(op: Omit<QueueOp, 'key'>, generated: { finish(): Uint8A
   expect(writer.finish().toString('hex')).toBe(Buffer.from(generated.finish()).toString('hex'));
 }
 
-it('encodes a new job like the generated code', () => {
+it('encodes a new job like the generated code', async () => {
   const value = fc.uint8Array().map((bytes) => Buffer.from(bytes));
   const extras = { rerun: flag, maxGroupDepth: count, leavesGroup: flag };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.record({ value, place: text, id: text, maxDepth: count, ...extras }), (fields) => {
       const texts = { place: Buffer.from(fields.place), id: Buffer.from(fields.id) };
       expectSameBytes({ kind: 'groupEnqueue', fields }, GroupEnqueueRequest.encode({ prefix, ...fields, ...texts }));
@@ -37,9 +37,9 @@ it('encodes a new job like the generated code', () => {
   );
 });
 
-it('encodes a claim like the generated code', () => {
+it('encodes a claim like the generated code', async () => {
   const lease = fc.oneof(fc.constant(0n), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.record({ consumer: text, slot: count, lease, token: fc.maxSafeNat(), done: flag, id: text }),
       (claim) => {
@@ -60,8 +60,8 @@ it.each([undefined, 0, 1_000])('encodes a dispatch with the limit %s like the ge
   expectSameBytes({ kind: 'dispatch', fields: { limit, group: 'acme' } }, generated);
 });
 
-it('decodes the depth of a queue', () => {
-  fc.assert(
+it('decodes the depth of a queue', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 10 ** 15 }), flag, fc.maxSafeNat(), (value, applied, revision) => {
       const response = AddResponse.fromPartial({
         header: { revision: BigInt(revision) },

@@ -5,8 +5,7 @@
 import { bytesField, nested, repeated, tag, varint, varintField } from './wire.js';
 
 export type Outcome =
-  | { readonly kind: 'refused'; readonly code: number; readonly text: string | RegExp }
-  | { readonly kind: 'served' };
+  { readonly kind: 'refused'; readonly code: number; readonly text: string | RegExp } | { readonly kind: 'served' };
 
 export interface BadRequest {
   readonly title: string;

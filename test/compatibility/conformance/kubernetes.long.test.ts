@@ -50,7 +50,7 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver o
 
       const listed: string[] = [];
       const pages: number[] = [];
-      for (let next: string | undefined = ''; next !== undefined; ) {
+      for (let next: string | undefined = ''; next !== undefined;) {
         const { body } = await server.ask('GET', `${MAPS}?labelSelector=made%3Dhere&limit=10&continue=${next}`);
         const page = body.items ?? [];
         pages.push(page.length);

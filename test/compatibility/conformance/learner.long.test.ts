@@ -77,7 +77,9 @@ async function startEtcdLearner(root: string): Promise<string> {
   const [first, second] = await planMembers(2, root);
   if (first === undefined || second === undefined) throw new Error('two members are needed');
   const founder = await startMember('etcd', { ...first, initialCluster: `${first.name}=${first.peerUrl}` });
-  onTestFinished(async () => void (await founder.stop()));
+  onTestFinished(async () => {
+    await founder.stop();
+  });
   await untilServing(founder, first.endpoint);
   const added = await etcdctl(
     [first.endpoint],
@@ -85,7 +87,9 @@ async function startEtcdLearner(root: string): Promise<string> {
   );
   expect(added.exitCode, added.stderr).toBe(0);
   const learner = await startMember('etcd', second, ['--initial-cluster-state', 'existing']);
-  onTestFinished(async () => void (await learner.stop()));
+  onTestFinished(async () => {
+    await learner.stop();
+  });
   const args = ['get', 'k', '--consistency=s'];
   await until('the learner', 30_000, async () => (await etcdctl([second.endpoint], args)).exitCode === 0 || undefined);
   return second.endpoint;

@@ -73,7 +73,7 @@ class Subject {
   /** Waits until the streams are quiet, and returns the responses of each watcher. */
   async told(): Promise<unknown> {
     const count = (): number => this.#streams.reduce((sum, { responses }) => sum + responses.length, 0);
-    for (let before = -1; before !== count(); ) {
+    for (let before = -1; before !== count();) {
       before = count();
       await delay(quietMs);
     }

@@ -14,7 +14,9 @@ const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
 async function start(main: string, spec: MemberSpec, ...flags: readonly string[]) {
   const args = [main, ...memberArguments(spec), ...flags];
   const member = await startProcess({ command: process.execPath, args, logFile: spec.logFile });
-  onTestFinished(async () => void (await member.stop()));
+  onTestFinished(async () => {
+    await member.stop();
+  });
   await untilServing(member, spec.endpoint);
   return member;
 }

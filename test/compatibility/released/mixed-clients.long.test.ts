@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type CronRun, put } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
-import { createDeferred } from '../../../common/deferred.js';
 import { aborted, never } from '../../client/fixture.js';
 import { runCtl } from '../../ctl/fake-host.js';
 import { Cluster, type ClusterOptions } from '../../harness/cluster.js';
@@ -106,7 +105,7 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['previous', 'curr
     it('the lockDelay applies when a current client closes beside its running callback', async () => {
       const [holder, waiter] = [await open('current'), await open('previous')];
       const [ttl, lockDelay] = [3_000, 4_000];
-      const started = createDeferred<void>();
+      const started = Promise.withResolvers<void>();
       const work = (): Promise<never> => {
         started.resolve();
         return never();

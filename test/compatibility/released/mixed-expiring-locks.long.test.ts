@@ -1,7 +1,7 @@
 /** Expiring locks beside the members, the SDK and the `quoratectl` of the previous release, and on etcd. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect, extendLock, releaseLock } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -39,7 +39,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('expiring locks and the
     const load = async (file: string) => import(await releasedBundle(file));
     const oldLog: { encodeCommand: typeof encodeCommand } = await load('server/node/codec/command-codec.ts');
     const oldDisk: { encodeGrant: typeof encodeGrant } = await load('server/storage/codec/grant-codec.ts');
-    fc.assert(
+    await fc.assert(
       fc.property(proposalId, grantCommand, grantEntry, (id, command, entry) => {
         expect(encodeCommand(id, command)).toEqual(oldLog.encodeCommand(id, command));
         expect(encodeGrant(entry)).toEqual(oldDisk.encodeGrant(entry));

@@ -1,7 +1,6 @@
 /** Batches, groups, limits and schedules of queues beside the members and the SDK of the previous release. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { type Client, connect, type Job, type ProcessOptions, put, type Queue } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.js';
@@ -45,7 +44,7 @@ async function shareBacklog(current: Client, old: Client, name: string): Promise
   const queues = [current, old].map((client) => client.queue<string>(name));
   const values = Array.from({ length: BACKLOG }, (_, at) => `job-${at}`);
   const runs: string[][] = [[], []];
-  const isOpen = createDeferred<void>();
+  const isOpen = Promise.withResolvers<void>();
   const stops = [];
   for (const [at, queue] of queues.entries()) {
     const run = ({ value }: Job<string>): Promise<unknown> => isOpen.promise.then(() => runs[at]?.push(value));

@@ -22,7 +22,9 @@ beforeEach(async () => {
 });
 afterEach(() => member.close());
 
-const until: Until = async (holds) => void (await vi.waitUntil(holds, { timeout: 60_000, interval: 2 }));
+const until: Until = async (holds) => {
+  await vi.waitUntil(holds, { timeout: 60_000, interval: 2 });
+};
 
 async function done(
   client: GrpcJsConnection,

@@ -1,14 +1,13 @@
 /** Mutation tests: the authorization matrix must fail on a bundle of the sources with one permission check removed. */
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { fastNodeEnvironment } from '../../harness/node-release.js';
 import { firstSeed, isNightly, runs } from '../../harness/seed.js';
 import { checkCompiles, ROOT } from '../../verification/sim/mutants/mutant-copy.js';
 import { editsOf } from '../../verification/sim/mutants/run-mutant.js';
 import { bundle } from '../../verification/sim/runner/bundle.js';
 import { RIGHTS_MUTANTS } from './rights-mutants.js';
 
-const env = await fastNodeEnvironment();
+const env = { ...process.env, NODE_OPTIONS: '--max-semi-space-size=32' };
 const CASES_MAX = 10_000;
 /** Only a few mutants run by default, because each needs its own compilation and cluster. */
 const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, nightly: RIGHTS_MUTANTS.length }));
@@ -17,7 +16,7 @@ const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, nightly: RIGHTS_MUTANT
 function run(script: string): Promise<string> {
   const args = ['-', `${firstSeed()}`, `${CASES_MAX}`];
   return new Promise((resolve, reject) => {
-    const child = execFile('node', args, { cwd: ROOT, env, maxBuffer: 1e9 }, (error, stdout, stderr) => {
+    const child = execFile(process.execPath, args, { cwd: ROOT, env, maxBuffer: 1e9 }, (error, stdout, stderr) => {
       if (error === null || (error.code === 1 && stdout !== '')) resolve(stdout);
       else reject(new Error(stderr, { cause: error }));
     });

@@ -28,7 +28,9 @@ async function startDev(args: readonly string[], env: NodeJS.ProcessEnv = {}, la
   const logFile = join(await tempFolder(), 'dev.log');
   const [program = '', ...rest] = [...launcher, process.execPath, command, 'dev', ...args];
   const dev = await startProcess({ command: program, args: rest, logFile, env });
-  onTestFinished(async () => void (await dev.stop()));
+  onTestFinished(async () => {
+    await dev.stop();
+  });
   const log = (): string => readFileSync(logFile, 'utf8');
   const pidOf = (name: string): number => Number(new RegExp(`^${name} \\| starting .* (\\d+)$`, 'm').exec(log())?.[1]);
   return { ...dev, log, pidOf };

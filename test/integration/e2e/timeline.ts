@@ -26,7 +26,7 @@ export async function readTimeline(client: MemberClient, revision: number): Prom
 
 async function readAll(client: MemberClient, revision: number): Promise<readonly KeyValue[]> {
   const all: KeyValue[] = [];
-  for (let key = '\0'; ; ) {
+  for (let key = '\0'; ;) {
     const query = { key, rangeEnd: '\0', revision, limit: pageSize, serializable: true };
     const { kvs, more } = await client.range(query, readTimeoutMs);
     all.push(...kvs);
@@ -38,7 +38,7 @@ async function readAll(client: MemberClient, revision: number): Promise<readonly
 
 async function readPast(client: MemberClient, current: KeyValue): Promise<readonly KeyValue[]> {
   const past: KeyValue[] = [];
-  for (let kv = current; kv.version > 1; ) {
+  for (let kv = current; kv.version > 1;) {
     const query = { key: kv.key, revision: kv.modRevision - 1, serializable: true };
     const [older] = (await client.range(query, readTimeoutMs)).kvs;
     if (older === undefined) throw new Error(`${kv.key}: nothing before version ${kv.version} at ${kv.modRevision}`);

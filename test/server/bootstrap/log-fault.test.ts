@@ -1,7 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { InvariantError } from '../../../common/assert.js';
-import { createDeferred } from '../../../common/deferred.js';
 import { checkLogFault, recordLogFault } from '../../../server/bootstrap/log-fault.js';
 import { recordRemoval } from '../../../server/bootstrap/removal.js';
 import { supervise } from '../../../server/bootstrap/supervise.js';
@@ -38,7 +37,7 @@ it.each(['handOver', 'stop'])('a member records a log fault that it finds in the
   const identityFile = new MemoryIdentityFile(IDENTITY);
   const write = identityFile.write.bind(identityFile);
   identityFile.write = (text) => nextTurn().then(() => write(text));
-  const fatal = createDeferred<Fatal>();
+  const fatal = Promise.withResolvers<Fatal>();
   const never = new Promise(() => undefined);
   const done = async () => undefined;
   const services = {

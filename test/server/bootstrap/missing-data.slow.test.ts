@@ -1,5 +1,5 @@
 /** Tests a member whose data is not in its data directory. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -17,14 +17,9 @@ const start = (folder: string) => startServer(createConfig({ 'data-dir': join(ro
 
 /** Blocks the event loop, so the member starts no file operation meanwhile. */
 function deleteData(): void {
-  const remove = () => rmSync(join(root, 'data'), { recursive: true });
-  try {
-    remove();
-  } catch (error) {
-    // An operation on `revision-times` was already in the thread pool, and has added a directory entry.
-    if (Object(error).code !== 'ENOTEMPTY') throw error;
-    remove();
-  }
+  const data = join(root, 'data');
+  // An operation on `revision-times` may be in the thread pool. If it renames an entry, `rmSync` silently stops halfway.
+  while (existsSync(data)) rmSync(data, { recursive: true, maxRetries: 1 });
 }
 
 it.each([

@@ -3,11 +3,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { installNode } from '../../harness/node-release.js';
+import { needsLinux } from '../../harness/requirements.js';
 
-const bin = await installNode('24');
-
-it.runIf(bin !== undefined).each([
+it.runIf(needsLinux()).each([
   ['server/quorate.cjs', '--version', 0],
   ['server/quorate.cjs', '--no-such-flag', 2],
   ['ctl/quoratectl.cjs', '--help', 0],
@@ -25,6 +23,6 @@ it.runIf(bin !== undefined).each([
     });`;
   const args = ['--import', `data:text/javascript,${encodeURIComponent(preload)}`, join('dist', command), flag];
   const options = { env: { UV_THREADPOOL_SIZE: '1' }, timeout: 100_000, killSignal: 'SIGKILL' } as const;
-  const { status, stdout } = spawnSync(join(bin ?? '', 'node'), args, options);
+  const { status, stdout } = spawnSync(process.execPath, args, options);
   expect([status, String(stdout)]).toEqual([code, expect.stringContaining('listener ran')]);
 });

@@ -26,18 +26,15 @@ describe('containerWarning', () => {
 
 describe('heapLimitOf', () => {
   it.each([
-    ['an option on Node.js 20', 20, '--max-old-space-size=128', 176, 128],
-    ['an option on Node.js 24, whose young generation is larger', 24, '--max-old-space-size=128', 320, 128],
-    ['the last option, in any spelling', 24, '--max-old-space-size=512 --max_old_space_size 128', 320, 128],
-    ['a percentage of the container', 24, '--max-old-space-size=64 --max-old-space-size-percentage=50', 560, 512],
-    ['a larger semi-space', 20, '--max-semi-space-size=128', 4_096 + 384, 4_096],
-    ['the default of a large machine', 24, '', 4_096 + 192, 4_096],
-    ['the default of a small container', 20, '', 524, 512],
-    ['an option that was set only for child processes', 20, '--max-old-space-size=128', 4_096 + 48, 4_096],
-  ])('computes the V8 old-space limit from %s', (_, nodeMajor, options, totalMib, oldMib) => {
-    expect(heapLimitOf({ nodeMajor, options, totalBytes: totalMib * MIB, memoryBytes: 1_024 * MIB })).toBe(
-      oldMib * MIB,
-    );
+    ['an option', '--max-old-space-size=128', 320, 128],
+    ['the last option, in any spelling', '--max-old-space-size=512 --max_old_space_size 128', 320, 128],
+    ['a percentage of the container', '--max-old-space-size=64 --max-old-space-size-percentage=50', 560, 512],
+    ['a larger semi-space', '--max-semi-space-size=128', 4_096 + 384, 4_096],
+    ['the default of a large machine', '', 4_096 + 192, 4_096],
+    ['the default of a small container', '', 560, 512],
+    ['an option that was set only for child processes', '--max-old-space-size=128', 4_096 + 192, 4_096],
+  ])('computes the V8 old-space limit from %s', (_, options, totalMib, oldMib) => {
+    expect(heapLimitOf({ options, totalBytes: totalMib * MIB, memoryBytes: 1_024 * MIB })).toBe(oldMib * MIB);
   });
 });
 

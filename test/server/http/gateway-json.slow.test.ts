@@ -1,6 +1,6 @@
 /** Compares the gateway's JSON conversion with that of the protobuf library. */
 import { create, type DescField, type DescMessage, fromBinary, ScalarType, toBinary, toJson } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BadJson, messageFromJson } from '../../../server/http/gateway/json-request.js';
 import { JsonSplitter } from '../../../server/http/gateway/json-splitter.js';
@@ -153,9 +153,9 @@ describe('JSON gateway request parsing', () => {
 });
 
 describe('JsonSplitter', () => {
-  it('splits concatenated JSON objects at any chunk boundaries', () => {
+  it('splits concatenated JSON objects at any chunk boundaries', async () => {
     const one = fc.dictionary(fc.string(), fc.oneof(fc.string({ unit: 'grapheme' }), fc.constant({ '}"': ['{\\'] })));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(one), fc.integer({ min: 1, max: 9 }), (objects, size) => {
         const bytes = Buffer.from(objects.map((object) => JSON.stringify(object)).join(' \n'));
         const splitter = new JsonSplitter(1_000);
@@ -219,9 +219,9 @@ describe('JSON gateway response encoding', () => {
     return fc.record(Object.fromEntries(fields), { requiredKeys: [] }).map((init) => create(type, init as never));
   }
 
-  it.each([...methods.keys()])('matches the protobuf library for %s, at any chunk size', (path) => {
+  it.each([...methods.keys()])('matches the protobuf library for %s, at any chunk size', async (path) => {
     const type = typeOf(path, 'response');
-    fc.assert(
+    await fc.assert(
       fc.property(message(type), fc.integer({ min: 1, max: 50 }), (any, length) => {
         const bytes = toBinary(type, any as never);
         const text = new JsonText(type, bytes);

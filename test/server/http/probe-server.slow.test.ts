@@ -3,7 +3,6 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ProbeServer } from '../../../server/http/probe-server.js';
-import { createDeferred } from '../../../common/deferred.js';
 import { endpointUrl, parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
 import type { Check, Health } from '../../../server/member/health.js';
 import { ListenError } from '../../../server/rpc/listener/bind-all.js';
@@ -185,8 +184,8 @@ describe('the health probe server', () => {
   });
 
   it('keeps serving after a client disconnects during a health check', async () => {
-    const checkCall = createDeferred<void>();
-    const read = createDeferred<undefined>();
+    const checkCall = Promise.withResolvers<void>();
+    const read = Promise.withResolvers<undefined>();
     readProblem = () => {
       checkCall.resolve();
       return read.promise;

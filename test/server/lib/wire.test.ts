@@ -3,7 +3,7 @@
  * input.
  */
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../common/assert.js';
 import { WireReader } from '../../../server/lib/wire-reader.js';
@@ -35,8 +35,8 @@ function generated(write: (writer: BinaryWriter) => void): Buffer {
 }
 
 describe('WireWriter (the protobuf encoder)', () => {
-  it('encodes integers like the protobuf library, in the predicted size', () => {
-    fc.assert(
+  it('encodes integers like the protobuf library, in the predicted size', async () => {
+    await fc.assert(
       fc.property(safe, (value) => {
         const piece = written(10, (writer) => writer.varint(value));
         expect(piece).toEqual(generated((writer) => writer.uint64(BigInt(value))));
@@ -48,7 +48,7 @@ describe('WireWriter (the protobuf encoder)', () => {
       }),
       { numRuns: 2000 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(int64, (value) => {
         expect(written(10, (writer) => writer.varint64(value))).toEqual(generated((writer) => writer.int64(value)));
         const unsigned = BigInt.asUintN(64, value);
@@ -65,8 +65,8 @@ describe('WireWriter (the protobuf encoder)', () => {
     }
   });
 
-  it('encodes fields like the protobuf library, in the predicted size', () => {
-    fc.assert(
+  it('encodes fields like the protobuf library, in the predicted size', async () => {
+    await fc.assert(
       fc.property(bytes, safe, (content, value) => {
         const piece = written(700, (writer) => {
           writer.bytesField(0x0a, content);
@@ -85,9 +85,9 @@ describe('WireWriter (the protobuf encoder)', () => {
     );
   });
 
-  it('returns buffers that later writes do not overwrite', () => {
+  it('returns buffers that later writes do not overwrite', async () => {
     const sizes = fc.array(fc.tuple(fc.integer({ min: 0, max: 10_000 }), fc.nat(50)), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (wanted) => {
         const writer = new WireWriter();
         const pieces = wanted.map(([size, unused], at) => {
@@ -118,9 +118,9 @@ describe('WireWriter (the protobuf encoder)', () => {
 });
 
 describe('WireReader (the protobuf decoder)', () => {
-  it('decodes the output of WireWriter', () => {
+  it('decodes the output of WireWriter', async () => {
     const id = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, safe, id, int64, (content, value, fixed, signed) => {
         const piece = written(800, (writer) => {
           writer.varintField(0x08, value);

@@ -1,6 +1,5 @@
 import { setImmediate as settled } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { DelayedWrites } from '../../../server/member/delayed-writes.js';
 
 function start() {
@@ -11,7 +10,7 @@ function start() {
       events.push(name);
       return { answer: Promise.resolve(name), abandon: () => void events.push(`abandoned ${name}`) };
     });
-  return { writes, events, add, check: createDeferred<void>() };
+  return { writes, events, add, check: Promise.withResolvers<void>() };
 }
 
 it('a pending permission check delays only the later writes of its session', async () => {
@@ -45,7 +44,7 @@ it('an abandoned write releases its successor at once, and is never proposed', a
   await expect(first.answer).rejects.toMatchObject({ code: 'CANCELED' });
   await second.answer;
   second.abandon();
-  add('still checked', 1, createDeferred<void>().promise);
+  add('still checked', 1, Promise.withResolvers<void>().promise);
   check.resolve();
   await settled();
   expect([events, writes.has(1)]).toEqual([['second', 'abandoned second'], true]);

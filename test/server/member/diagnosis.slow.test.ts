@@ -1,6 +1,5 @@
 /** Tests what members report about themselves and their peers, on a virtual clock. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { ClusterEvents, EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.js';
 import { type ClusterEvent, type MemberReport, RENEWALS_MAX } from '../../../server/member/diagnosis/diagnosis.js';
 import { NOBODY } from '../../../server/state/model/caller.js';
@@ -136,7 +135,7 @@ describe('the diagnostic report during a snapshot transfer', () => {
     cluster.crash(behind);
     await cluster.clock.advance(3_000);
     for (let count = 0; count < 40; count += 1) await cluster.run(leader.kv.put(put(`k${count}`, 'v')));
-    const received = createDeferred<void>();
+    const received = Promise.withResolvers<void>();
     cluster.onChunk = () => received.promise;
     cluster.onRebuild = () => new Promise(() => undefined);
     const back = await cluster.start(behind);

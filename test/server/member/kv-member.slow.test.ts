@@ -1,5 +1,4 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { LIMITS } from '../../../server/node/limits.js';
 import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
@@ -28,7 +27,7 @@ function codeOf(work: Promise<unknown>): Promise<string | undefined> {
 
 /** Stalls the member's disk until the returned function is called. */
 function stallDisk(member: RunningMember): () => void {
-  const held = createDeferred<void>();
+  const held = Promise.withResolvers<void>();
   const probe = cluster.probe(member.node.id);
   probe.beforeWrite = () => held.promise;
   return () => {
@@ -263,7 +262,7 @@ it("a member's count of open reads includes reads of old revisions until they fi
   const leader = await single();
   const { kv, sessions, store } = leader;
   await writeSome(leader, 20);
-  const held = createDeferred<void>();
+  const held = Promise.withResolvers<void>();
   const [read, scan] = [store.readRevisions.bind(store), store.scanRevisions.bind(store)];
   store.readRevisions = (revisions) => held.promise.then(() => read(revisions));
   store.scanRevisions = (upTo, from) => held.promise.then(() => scan(upTo, from));
@@ -324,7 +323,7 @@ describe('while a follower installs a snapshot', () => {
     await cluster.clock.advance(2500);
     await writeSome(leader, 60);
     await cluster.run(leader.kv.compact(compact(80), true));
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.onRebuild = () => held.promise;
     cluster.heal();
     await cluster.until(() => !reloaded.node.isServing);

@@ -1,5 +1,5 @@
 /** fast-check generators for the commands, log entries and Raft messages that members write. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ConfState, Entry, Message, SnapshotMeta } from '../../../server/raft/types.js';
 import type { Command, Compare, RangeQuery, Stamp, TxnCommand, TxnOp } from '../../../server/state/model/command.js';
 import type { AcquireRequest, GrantEntry } from '../../../server/state/model/grant-entry.js';

@@ -2,7 +2,6 @@
  * An in-process cluster for tests: the real node, state machine and store on in-memory disks, a virtual clock and a
  * simulated network. Tests can drop, duplicate and delay messages, cut links, fail disks, and pause or crash members.
  */
-import { createDeferred, type Deferred } from '../../../common/deferred.js';
 import type { HeapAccount } from '../../../server/lib/heap-account.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -75,7 +74,7 @@ export interface Envelope {
 interface Transfer {
   readonly from: bigint;
   readonly to: bigint;
-  readonly broken: Deferred<never>;
+  readonly broken: PromiseWithResolvers<never>;
 }
 
 interface Receiver {
@@ -391,7 +390,7 @@ export class NodeCluster {
   async #sendSnapshot(from: bigint, to: bigint, snapshot: OutgoingSnapshot): Promise<number> {
     const target = this.#receivers.get(to);
     if (target === undefined || this.#cut.has(`${from}>${to}`)) throw new Error('unreachable');
-    const transfer = { from, to, broken: createDeferred<never>() };
+    const transfer = { from, to, broken: Promise.withResolvers<never>() };
     const { promise: broken } = transfer.broken;
     broken.catch(noop);
     this.#transfers.add(transfer);

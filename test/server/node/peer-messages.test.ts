@@ -1,5 +1,4 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import type { PeerMessage } from '../../../server/node/ports.js';
 import type { Message } from '../../../server/raft/types.js';
 import { NodeCluster, type RunningMember } from './node-cluster.js';
@@ -25,7 +24,7 @@ function raft(message: Message): PeerMessage {
 describe('RaftNode.receive', () => {
   it('drops an append response if the term changed while the entry was being persisted', async () => {
     const { leader, one, other } = await three();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.probe(one.node.id).beforeWrite = () => held.promise;
     const { lastIndex, lastTerm, term } = one.node.status();
     const entry = (entryTerm: number, index: number) =>

@@ -1,5 +1,4 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { USUAL_BUDGET } from '../../../server/lib/memory-budget.js';
 import { LIMITS } from '../../../server/node/limits.js';
@@ -165,7 +164,7 @@ describe('a RaftNode cluster', () => {
     cluster = new NodeCluster(1);
     await cluster.start(1n);
     const leader = await cluster.untilLeader();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.probe(1n).beforeWrite = () => held.promise;
     const ops = 128;
     const count = Math.ceil(USUAL_BUDGET.pendingWritesMax / ops) + 50;
@@ -362,7 +361,7 @@ describe('a linearizable read', () => {
 
   it('on a follower waits until the follower has applied all acknowledged writes', async () => {
     const { leader, one } = await three();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.probe(one.node.id).beforeWrite = () => held.promise;
     await cluster.run(leader.kv.put(put('k', 'v')));
     let isAnswered = false;

@@ -2,7 +2,6 @@
  * Tests sessions on a cluster: exactly-once writes across leader changes, restarts and snapshots; fresh reads; expiry.
  */
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { SessionWrite, WriteReply } from '../../../server/member/session-member.js';
 import type { Stamp } from '../../../server/state/model/command.js';
@@ -276,7 +275,7 @@ describe('session writes from many connections', () => {
     const { node } = await cluster.start(1n);
     await cluster.untilLeader();
     await cluster.quiet();
-    const busy = createDeferred<void>();
+    const busy = Promise.withResolvers<void>();
     cluster.probe(1n).beforeWrite = () => busy.promise;
     const before = node.status().lastIndex;
     const waiter = { applied: () => undefined, failed: () => undefined };

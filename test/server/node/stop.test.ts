@@ -1,5 +1,4 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
 import { NodeCluster, type RunningMember } from './node-cluster.js';
@@ -82,7 +81,7 @@ describe('graceful shutdown of a leader', () => {
 describe('graceful shutdown of a member', () => {
   it('resolves concurrent stop() calls only after the member has stopped', async () => {
     const leader = await three();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.probe(leader.node.id).beforeWrite = () => held.promise;
     const write = codeOf(leader.kv.put(put('k', 'v')));
     await cluster.clock.settle();
@@ -200,7 +199,7 @@ describe('a member whose disk fails', () => {
 describe('a leader whose disk is stuck', () => {
   it('steps down after an election timeout, and its replicated writes still succeed', async () => {
     const leader = await three();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.probe(leader.node.id).beforeSync = () => held.promise;
     const codes = Array.from({ length: 5 }, (_, i) => codeOf(leader.kv.put(put(`k${i}`, 'v'))));
     await cluster.clock.advance(900);
@@ -221,7 +220,7 @@ describe('a leader whose disk is stuck', () => {
     cluster = new NodeCluster(1);
     await cluster.startAll();
     const leader = await cluster.untilLeader();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.probe(1n).beforeSync = () => held.promise;
     const code = codeOf(leader.kv.put(put('k', 'v')));
     await cluster.clock.advance(9000);

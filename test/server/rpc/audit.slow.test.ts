@@ -15,7 +15,9 @@ it.each([
   ['whose password change is denied', false, 'etcdserver: permission denied'],
 ])('the audit log records the name of a user %s', async (_name, isAllowed, outcome) => {
   const audited: (LogFields | undefined)[] = [];
-  const info = (message: string, fields?: LogFields): void => void (message === 'audit' && audited.push(fields));
+  const info = (message: string, fields?: LogFields): void => {
+    if (message === 'audit') audited.push(fields);
+  };
   let login = LOGIN;
   const auth = {
     ...openAuth,

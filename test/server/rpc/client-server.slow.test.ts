@@ -13,7 +13,6 @@ import {
   MaintenanceDefinition,
 } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { TestClock } from '../../../server/testing/test-clock.js';
 import { servedServices } from '../../../server/rpc/client-services.js';
@@ -211,7 +210,7 @@ describe('a gRPC request', () => {
 
   it('aborts its handler when the client cancels', async () => {
     const other = await openServer();
-    other.member.hold = createDeferred<void>().promise;
+    other.member.hold = Promise.withResolvers<void>().promise;
     const caller = new AbortController();
     const request = { revision: 5n, physical: true };
     const call = refusalOf(other.call(KVDefinition, compact, request, { signal: caller.signal }));
@@ -362,7 +361,7 @@ describe('opening the client port', () => {
 describe('graceful shutdown of the client port', () => {
   it('completes in-flight calls and rejects new ones', async () => {
     const other = await openServer();
-    const release = createDeferred<void>();
+    const release = Promise.withResolvers<void>();
     other.member.hold = release.promise;
     const inFlight = other.call(KVDefinition, put, putOfK);
     await expect.poll(() => other.member.calls.length).toBe(1);
@@ -376,7 +375,7 @@ describe('graceful shutdown of the client port', () => {
 
   it('rejects a request with UNAVAILABLE if its body arrives after the shutdown began', async () => {
     const other = await openServer();
-    const release = createDeferred<void>();
+    const release = Promise.withResolvers<void>();
     other.member.hold = release.promise;
     const session = connectHttp2(`http://127.0.0.1:${other.server.addresses[0]?.port}`);
     session.on('error', () => undefined);
@@ -401,7 +400,7 @@ describe('graceful shutdown of the client port', () => {
 
   it('aborts the remaining calls after the grace period', async () => {
     const other = await openServer();
-    other.member.hold = createDeferred<void>().promise;
+    other.member.hold = Promise.withResolvers<void>().promise;
     const cut = refusalOf(other.call(KVDefinition, put, putOfK));
     await expect.poll(() => other.member.calls.length).toBe(1);
     await other.server.stop(50);

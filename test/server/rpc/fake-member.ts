@@ -1,6 +1,5 @@
 /** A Member that returns the results that a test sets, and records its calls. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { createDeferred } from '../../../common/deferred.js';
 import type {
   Admin,
   DeleteRangeReply,
@@ -103,7 +102,7 @@ export class FakeMember implements Member, Admin {
   }
 
   /** The result of `defragment`, which the test settles. */
-  readonly defragmenting = createDeferred<void>();
+  readonly defragmenting = Promise.withResolvers<void>();
   defragment(): Promise<void> {
     return this.defragmenting.promise;
   }

@@ -1,5 +1,4 @@
 /** A SessionMember that records its calls and lets a test complete them one by one. */
-import { createDeferred, type Deferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Consistency, RangeReply, RequestOptions } from '../../../server/member/member.js';
 import type {
@@ -21,7 +20,7 @@ export const LEADERSHIP: Leadership = {
 
 interface RecordedWrite extends SessionWriteRequest {
   readonly options: RequestOptions | undefined;
-  readonly answer: Deferred<WriteReply>;
+  readonly answer: PromiseWithResolvers<WriteReply>;
   isAbandoned: boolean;
 }
 
@@ -29,7 +28,7 @@ interface RecordedRead {
   readonly query: RangeQuery;
   readonly consistency: Consistency;
   readonly options: RequestOptions | undefined;
-  readonly answer: Deferred<RangeReply>;
+  readonly answer: PromiseWithResolvers<RangeReply>;
 }
 
 export class FakeSessions implements SessionMember {
@@ -58,7 +57,12 @@ export class FakeSessions implements SessionMember {
   }
 
   write(writing: SessionWriteRequest, options?: RequestOptions) {
-    const recorded: RecordedWrite = { ...writing, options, answer: createDeferred<WriteReply>(), isAbandoned: false };
+    const recorded: RecordedWrite = {
+      ...writing,
+      options,
+      answer: Promise.withResolvers<WriteReply>(),
+      isAbandoned: false,
+    };
     this.writes.push(recorded);
     return {
       answer: recorded.answer.promise,
@@ -79,7 +83,7 @@ export class FakeSessions implements SessionMember {
   }
 
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
-    const recorded = { query, consistency, options, answer: createDeferred<RangeReply>() };
+    const recorded = { query, consistency, options, answer: Promise.withResolvers<RangeReply>() };
     this.reads.push(recorded);
     return recorded.answer.promise;
   }

@@ -118,7 +118,9 @@ it('certificate rotation loses no Raft message or snapshot between peers', async
     cleanups.push(() => transport.stop());
     await transport.listen();
     await transport.start({
-      receive: (_, message) => void (message.kind === 'raft' && received.push(message.message.term)),
+      receive: (_, message) => {
+        if (message.kind === 'raft') received.push(message.message.term);
+      },
       receiveSnapshot: async ({ term }) => term,
       exited: () => undefined,
       unreachable: () => expect.unreachable('a stream broke'),

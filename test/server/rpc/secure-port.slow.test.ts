@@ -202,7 +202,7 @@ it('a request handler can read the common name of the client certificate', async
   const http2 = createServer();
   http2.on('stream', (stream: ServerHttp2Stream) => {
     const socket = stream.session?.socket as TLSSocket;
-    names.push(socket.getPeerCertificate().subject.CN);
+    names.push(String(socket.getPeerCertificate().subject.CN));
     stream.respond({ ':status': 200 }, { endStream: true });
   });
   const logger = loggerTo([]);

@@ -19,7 +19,9 @@ const ended: string[] = [];
 let fixture: TestServer;
 
 beforeAll(async () => {
-  const info = (message: string, logged?: LogFields): void => void (message === 'audit' && audited.push(logged));
+  const info = (message: string, logged?: LogFields): void => {
+    if (message === 'audit') audited.push(logged);
+  };
   stats.onSlow(0, ({ name, origin }) => ended.push(`${name} ${origin.traceparent?.()}`));
   fixture = await TestServer.open({ stats }, { ...silentLogger, info });
 });

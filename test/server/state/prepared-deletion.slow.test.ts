@@ -1,5 +1,5 @@
 /** Tests that a deletion has the same effect however far it was prepared, and whatever was applied in between. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Command, Compare, TxnOp } from '../../../server/state/model/command.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
@@ -41,7 +41,7 @@ const write: fc.Arbitrary<Command> = fc.oneof(
 
 it.each(Object.entries(commands))(
   'scanning the keys to delete before apply (an optimization) does not change the outcome of a random %s',
-  (_, arbitrary) => {
+  async (_, arbitrary) => {
     const runs = fc.record({
       before: fc.array(write, { minLength: 10, maxLength: 40 }),
       command: arbitrary,
@@ -51,7 +51,7 @@ it.each(Object.entries(commands))(
       between: fc.array(write, { maxLength: 1 }),
       isRestarted: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(runs, ({ before, command, slices, keys, between, isRestarted, stamp }) => {
         const [plain, prepared] = [0, slices].map((count) => {
           const disk = new MachineOnDisk();

@@ -190,7 +190,7 @@ describe("a session's cache of replies for retried writes", () => {
     const perSession = Math.ceil(WINDOW_BYTES / REPLY_BYTES_MAX) + 1;
     /** Sends writes until one is rejected. */
     const fill = (): { readonly writes: number; readonly answer: string } => {
-      for (let writes = 0; writes < 10_000; ) {
+      for (let writes = 0; writes < 10_000;) {
         const { outcome } = disk.apply(sessionOpen(''), TERM);
         const session = outcome.ok && outcome.result.kind === 'sessionOpen' ? outcome.result.id : 0;
         for (let sequence = 1; sequence <= perSession; sequence += 1, writes += 1) {

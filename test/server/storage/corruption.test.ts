@@ -1,5 +1,5 @@
 /** Tests that startup reports corrupt or missing records, and never mistakes corruption for the end of the log. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { byteStringFrom } from '../../../server/lib/bytes.js';
 import type { EngineOp } from '../../../server/storage/engine/engine.js';
@@ -211,7 +211,7 @@ test('startup detects a bit flip or truncation in any stored record', async () =
   const records = disk.table.entries('\0', '\xff');
   const corruption = fc.record({ which: fc.nat(), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
   await fc.assert(
-    fc.asyncProperty(corruption, async ({ which, at, bit, isCut }) => {
+    fc.property(corruption, async ({ which, at, bit, isCut }) => {
       const [key, record] = records[which % records.length] ?? ['', Buffer.alloc(1)];
       const offset = at % record.length;
       const flipped = Buffer.from(record);

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { createDeferred } from '../../../common/deferred.js';
 import { DiskCalls } from '../../../server/storage/disk-calls.js';
 import type { EngineBinding } from '../../../server/storage/engine/engine-binding.js';
 import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';
@@ -19,7 +18,7 @@ const idle: EngineBinding = {
 it('disk I/O monitoring reports the age of the oldest pending write until it succeeds or fails', async () => {
   let now = 5;
   const calls = new DiskCalls({ now: () => now });
-  const writes = [createDeferred<void>(), createDeferred<void>()];
+  const writes = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const ends = writes.map(({ promise }) => promise);
   const engine = new GuardedEngine({ ...idle, write: () => ends.shift() ?? Promise.resolve() }, { calls });
   await engine.open();
@@ -45,7 +44,7 @@ it('disk I/O monitoring reports the age of the oldest pending write until it suc
 it('disk I/O monitoring reports the age of a pending read', async () => {
   let now = 5;
   const calls = new DiskCalls({ now: () => now });
-  const answer = createDeferred<readonly undefined[]>();
+  const answer = Promise.withResolvers<readonly undefined[]>();
   const engine = new GuardedEngine({ ...idle, getMany: () => answer.promise }, { calls });
   await engine.open();
   const read = engine.get(Buffer.from('k'));
@@ -60,7 +59,7 @@ it('disk I/O monitoring reports the duration and sync flag of each successful wr
   let now = 0;
   const reported: string[] = [];
   const calls = new DiskCalls({ now: () => now }, (ms, isSynced) => reported.push(`${ms} ${isSynced}`));
-  const slow = createDeferred<void>();
+  const slow = Promise.withResolvers<void>();
   const write = calls.write(slow.promise, true);
   now = 30;
   slow.resolve();

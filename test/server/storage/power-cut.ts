@@ -1,13 +1,12 @@
 /**
  * Simulates a power failure at the n-th crash point: before a write or fsync, or around a write of the identity file.
  */
-import { createDeferred } from '../../../common/deferred.js';
 import type { IdentityFile } from '../../../server/storage/data-dir/identity.js';
 import type { MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.js';
 
 export class PowerCut {
   readonly #at: number;
-  readonly #happened = createDeferred<'cut'>();
+  readonly #happened = Promise.withResolvers<'cut'>();
   #moments = 0;
 
   /** Fails at crash point `at`, counted from 0. With Infinity, it only counts the crash points. */

@@ -1,5 +1,5 @@
 /** Generators for testing hand-written codecs: integers of every varint length, and nearly valid messages. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mutationsOf } from '../../harness/fuzz.js';
 
 export const safeNumber = fc.oneof(

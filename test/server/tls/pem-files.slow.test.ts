@@ -7,7 +7,6 @@ import { connect } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { TlsMaterial } from '../../../client/transport/tls-credentials.js';
 import { createConfig, startServer } from '../../../server/index.js';
-import { readCertificates, trustAnchorWarning } from '../../../common/platform/pem.js';
 import { Authority, type Issued } from '../../harness/certificates.js';
 
 let root: Authority;
@@ -73,13 +72,6 @@ describe('every certificate of a CA file is a trust anchor', () => {
     // On a busy machine, an attempt can time out before its handshake has failed.
     const attempt = () => connect(url, { tls, connectTimeout: 1_500 }).then((client) => client.close(), String);
     await expect.poll(attempt).toContain('untrusted CA');
-  });
-
-  it('on a Node.js without partial chain support, an intermediate CA without its root causes a warning', () => {
-    const bundle = (...cas: Authority[]) => readCertificates(Buffer.from(cas.map(({ cert }) => cert).join('')));
-    expect(trustAnchorWarning(bundle(issuing), false)).toMatch(/"CN=issuing" without its root.*Node\.js 20\.18/);
-    expect(trustAnchorWarning(bundle(issuing, root), false)).toBeUndefined();
-    expect(trustAnchorWarning(bundle(issuing), true)).toBeUndefined();
   });
 });
 

@@ -212,7 +212,7 @@ class RandomWatches {
 
   /** Reads all streams and feeds all lagging watchers until no work is left. */
   #drain(): void {
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       isBusy = this.#fixture.feedOnce();
       for (const reader of this.#readers) {
         for (let output = reader.stream.take(); output !== undefined; output = reader.stream.take()) {

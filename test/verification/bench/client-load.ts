@@ -158,7 +158,7 @@ async function measure(opened: readonly Caller[], work: Work, seconds: number): 
   const cpuBefore = process.cpuUsage();
   const startedAt = performance.now();
   const repeat = async (caller: Caller): Promise<void> => {
-    for (let sentAt = performance.now(); sentAt < startedAt + seconds * 1_000; ) {
+    for (let sentAt = performance.now(); sentAt < startedAt + seconds * 1_000;) {
       await call(operation, caller);
       const now = performance.now();
       latencies.push(now - sentAt);
@@ -217,7 +217,7 @@ function serveCallers(): void {
     if (request.kind === 'measure') return measure(open.callers, request.work ?? open.work, request.seconds);
     if (request.kind === 'acquire') return acquire(open.callers, request.settings, request.releases);
     for (const client of new Set(open.callers.map((caller) => caller.client))) await client.close();
-    setImmediate(() => process.disconnect());
+    setImmediate(() => process.disconnect?.());
     return undefined;
   });
 }

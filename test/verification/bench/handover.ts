@@ -49,7 +49,7 @@ export async function handoverReport(contender: Contender, { seconds, rounds }: 
 /** Returns the median time from the holder's `release` call until the queued waiter has the lock. */
 async function handoverMs(holder: Client, waiter: Client, seconds: number): Promise<number> {
   const times: number[] = [];
-  for (const endAt = performance.now() + seconds * 1_000; performance.now() < endAt; ) {
+  for (const endAt = performance.now() + seconds * 1_000; performance.now() < endAt;) {
     const held = await holder.mutex('handover').acquire(PATIENT);
     const granted = waiter.mutex('handover').acquire(PATIENT);
     await untilWanted(held);

@@ -32,7 +32,12 @@ const WORKLOADS: Readonly<Record<string, (client: Client) => () => Promise<unkno
     queue.process(() => finished(), { concurrency: BATCH }).catch(() => undefined);
     return async () => {
       let left = BATCH;
-      const allFinished = new Promise<void>((resolve) => (finished = () => void ((left -= 1) === 0 && resolve())));
+      const allFinished = new Promise<void>(
+        (resolve) =>
+          (finished = () => {
+            if ((left -= 1) === 0) resolve();
+          }),
+      );
       const adds = Array.from({ length: BATCH }, () => queue.addOp(VALUE, { id: crypto.randomUUID() }));
       await client
         .txn()

@@ -116,7 +116,9 @@ class LeaseContender {
     await runLoad({ endpoint, method: grantPath, messages: grants, streams: 32, calls: callsEach }, folder);
     // A busy machine rejects some grants, and h2load cannot see gRPC errors. Grant the missing leases.
     const missing = liveLeases - (await leasesOf(client)).length;
-    await inParallel([...Array(missing).keys()], async () => void (await call(client, grantPath, liveGrant)));
+    await inParallel([...Array(missing).keys()], async () => {
+      await call(client, grantPath, liveGrant);
+    });
     const ids = await leasesOf(client);
     if (ids.length !== liveLeases) throw new Error(`${program}: ${ids.length} leases, not ${liveLeases}`);
     return new LeaseContender(cluster, leader, client, ids);

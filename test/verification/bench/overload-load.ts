@@ -227,7 +227,7 @@ function serveLoad(): void {
     if (request.kind === 'flood') return state.load.flood(request);
     if (request.kind === 'report') return state.report?.();
     await Promise.all(state.all.map(async (client) => client.close()));
-    setImmediate(() => process.disconnect());
+    setImmediate(() => process.disconnect?.());
     return undefined;
   });
 }

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type {
   Command,
@@ -50,8 +50,8 @@ const compactCall = fc.record({ kind: fc.constant('compact' as const), revision 
 const calls = fc.array(fc.oneof(putCall, putCall, deleteCall, txnCall, readCall, compactCall), { maxLength: 40 });
 
 describe('KvSpec (the reference store of the history checker)', () => {
-  it('returns the same results as a second reference model for random requests, also after a rollback', () => {
-    fc.assert(
+  it('returns the same results as a second reference model for random requests, also after a rollback', async () => {
+    await fc.assert(
       fc.property(calls, (sequence) => {
         const [spec, model] = [new KvSpec(), new KvModel()];
         for (const call of sequence) {

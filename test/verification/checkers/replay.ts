@@ -78,7 +78,7 @@ class Replay {
   }
 
   run(): readonly string[] {
-    for (let index = 0; index < this.#slots.length && this.#violations.length < violationsMax; ) {
+    for (let index = 0; index < this.#slots.length && this.#violations.length < violationsMax;) {
       const complaints = this.#play(index);
       const isRight = complaints.length === 0 || this.#reported.has(index);
       const next = isRight ? index + 1 : this.#afterContradiction(index, complaints);

@@ -84,8 +84,7 @@ export const EDITS = ['putKey', 'rewriteKey', 'invalidateKey', 'deleteKey'] as c
 export const SCHEDULE_EDITS = ['schedule', 'unschedule', 'trigger'] as const;
 /** A `block` is a pause that starts during a write of a callback, because few requests are pending at any fixed time. */
 export type FaultKind =
-  | (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS | typeof EDITS | typeof SCHEDULE_EDITS)[number]
-  | 'block';
+  (typeof OUTAGES | typeof STOPS | typeof DISRUPTIONS | typeof EDITS | typeof SCHEDULE_EDITS)[number] | 'block';
 
 export interface Fault {
   readonly kind: FaultKind;

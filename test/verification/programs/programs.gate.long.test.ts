@@ -1,6 +1,5 @@
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { fastNode } from '../../harness/node-release.js';
 import { isGate } from '../../harness/seed.js';
 import { programsStep } from '../nightly/steps.js';
 import { CHOSEN_PLANS } from './findings/chosen-plans.js';
@@ -11,13 +10,14 @@ import { isEdit } from './plan.js';
 /** A seed takes about a second. */
 const SEEDS = isGate ? 12 : 80;
 const FINDINGS_SEEDS = isGate ? 4 : 40;
-const node = await fastNode();
 
 /** Runs the command in a child process, because Vitest's module transform would slow the cluster down. */
 function programs(...flags: readonly string[]): Promise<{ readonly code: unknown; readonly output: string }> {
   const args = ['--import', 'tsx', 'test/verification/programs/main.ts', ...flags];
   return new Promise((resolve) => {
-    execFile(node, args, (error, stdout, stderr) => resolve({ code: error ? error.code : 0, output: stdout + stderr }));
+    execFile(process.execPath, args, (error, stdout, stderr) =>
+      resolve({ code: error ? error.code : 0, output: stdout + stderr }),
+    );
   });
 }
 

@@ -26,9 +26,9 @@ export async function reduce<Shape>(
   smaller: (plan: Shape) => readonly Shape[],
 ): Promise<Shape> {
   let plan = original;
-  for (let before: Shape | undefined; before !== plan; ) {
+  for (let before: Shape | undefined; before !== plan;) {
     before = plan;
-    for (let index = 0, next; (next = smaller(plan)[index]); )
+    for (let index = 0, next; (next = smaller(plan)[index]);)
       if (await hasFinding(next, finding, run)) plan = next;
       else index += 1;
   }

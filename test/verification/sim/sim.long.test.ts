@@ -6,7 +6,6 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { fastNode, fastNodeEnvironment } from '../../harness/node-release.js';
 import { FAILOVER_SEEDS, FAILURES, TWO_SLOW_LEADERS_SEEDS_FROM } from './plan/draw-failover.js';
 import {
   drawScenario,
@@ -118,10 +117,10 @@ const FLOORS = {
 } as const;
 
 /** Runs a script and returns its output. Rejects, with that output, unless the exit code is 0. */
-async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv, node = process.execPath) {
+async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv) {
   const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx', file, ...args];
   const options = { cwd: ROOT, env: { ...process.env, CI: 'true', ...env }, timeout: 15 * MINUTE_MS };
-  return promisify(execFile)(node, nodeArgs, options);
+  return promisify(execFile)(process.execPath, nodeArgs, options);
 }
 
 const results: SeedResult[] = [];
@@ -145,7 +144,6 @@ async function runSeeds(): Promise<void> {
     workers: 1,
     program: {
       ...(await simulatorProgram()),
-      node: await fastNode(),
       env: { TZ: 'America/St_Johns', LC_ALL: 'C', NODE_OPTIONS: '--max-old-space-size=2000' },
     },
     onResult: (result) => results.push(result) > 0,
@@ -231,7 +229,7 @@ describe('the simulated cluster', () => {
     expect(counted).toContain('fleet drills that must keep their locks');
   });
 
-  it('is deterministic across Node.js versions, time zones, locales and heap sizes', {
+  it('is deterministic across time zones, locales and heap sizes', {
     timeout: 15 * MINUTE_MS,
   }, async () => {
     const args = ['--hashes', '--workers', '1', '--seeds', String(REPEATED_SEEDS.length), '--from', String(FIRST_SEED)];
@@ -252,7 +250,9 @@ describe('the simulator', () => {
   }, async () => {
     // The further seeds are a fallback, in case a code change makes a known seed miss its mutant.
     const args = ['--seeds', '100', '--workers', '1', ...MUTANT_NAMES.flatMap((name) => ['--only', name])];
-    const { stdout } = await run('test/verification/sim/mutants/main.ts', args, await fastNodeEnvironment(), 'node');
+    const { stdout } = await run('test/verification/sim/mutants/main.ts', args, {
+      NODE_OPTIONS: '--max-semi-space-size=32',
+    });
     console.log(stdout);
     expect(stdout).toContain(`found ${MUTANT_NAMES.length} of ${MUTANT_NAMES.length}`);
   });

@@ -1,6 +1,5 @@
 /** The simulator seeds of the gate. sim.long.test.ts has the full suite. */
 import { expect, it } from 'vitest';
-import { fastNode } from '../../harness/node-release.js';
 import { EXPIRING_LOCK_SEEDS } from './plan/draw-expiring-locks.js';
 import { FAILOVER_SEEDS } from './plan/draw-failover.js';
 import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
@@ -44,7 +43,7 @@ const QUEUE_GROUP_COUNTERS = [
 
 async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult[]> {
   const results: SeedResult[] = [];
-  const program = { ...(await simulatorProgram()), node: await fastNode() };
+  const program = await simulatorProgram();
   await runMany({ plans: seeds.map(drawPlan), workers: 1, program, onResult: (result) => results.push(result) > 0 });
   const failed = results.filter(({ violation }) => violation !== undefined);
   expect(failed.map((result) => failureText(result, `npm run sim -- --trace --seed ${result.plan.seed}`))).toEqual([]);

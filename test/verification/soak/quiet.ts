@@ -3,13 +3,12 @@
  *
  * The quiet profile of the soak test; see README.md. Exits with 0 on success, and with 1 at the first finding.
  */
-import { execFileSync } from 'node:child_process';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { createConfig } from '../../../server/config/config.js';
 import { type Cluster, settleTimeoutMs, until, withCluster } from '../../harness/cluster.js';
-import { newestNode, quorateMain } from '../../harness/etcd.js';
+import { quorateMain } from '../../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
 
 const MIB = 1024 * 1024;
@@ -64,13 +63,13 @@ async function untilApplied({ members }: Cluster, subjects: readonly Subject[], 
 async function observe(cluster: Cluster): Promise<readonly string[]> {
   const specs = cluster.members.map(({ spec }) => spec);
   const client = await startProcess({
-    command: newestNode,
+    command: process.execPath,
     args: [...PROBE_ARGS, join(import.meta.dirname, 'quiet-client.mjs'), ...specs.map(({ endpoint }) => endpoint)],
     logFile: join(dirname(specs[0]?.logFile ?? ''), 'client.log'),
   });
   const subjects = [...cluster.members, { name: 'client', process: client }];
   try {
-    for (let index = 0; index <= SECOND_TRIM_INDEX; ) {
+    for (let index = 0; index <= SECOND_TRIM_INDEX;) {
       index += ENTRIES_PER_SAMPLE;
       await untilApplied(cluster, subjects, index);
       const sample = await Promise.all(subjects.map(measure));
@@ -86,8 +85,8 @@ async function observe(cluster: Cluster): Promise<readonly string[]> {
 }
 
 const { values } = parseArgs({ options: { server: { type: 'string', default: quorateMain } } });
-console.log(`Node.js ${execFileSync(newestNode, ['--version'], { encoding: 'utf8' }).trim()}`);
+console.log(`Node.js ${process.version}`);
 const main = resolve(values.server);
-const findings = await withCluster({ program: 'quorate', main, node: newestNode, nodeArgs: PROBE_ARGS }, observe);
+const findings = await withCluster({ program: 'quorate', main, nodeArgs: PROBE_ARGS }, observe);
 for (const finding of findings) console.log(`  FAILED ${finding}`);
 process.exitCode = findings.length === 0 ? 0 : 1;

@@ -109,7 +109,7 @@ async function observe(root: Client, members: readonly Member[], workers: readon
   const startedAt = performance.now();
   const metrics = new MetricHistory();
   let heldMax = 1;
-  for (let progress = 0; progress < 1; ) {
+  for (let progress = 0; progress < 1;) {
     await delay(SAMPLE_MS);
     const ofWorkers = await Promise.all(workers.map((worker) => worker.sample()));
     const ofMembers = await Promise.all(members.map((member) => member.sample()));

@@ -198,7 +198,10 @@ class SetWorker {
     const board = this.#board;
     const { spec, history } = this.#call;
     const ids = history.nextReclaims((id) => this.#canRun(id));
-    if (ids.length > 0) return void (await this.#writer.claim(ids));
+    if (ids.length > 0) {
+      await this.#writer.claim(ids);
+      return undefined;
+    }
     history.revokeLostLeases();
     if (reservedMs > 0 && history.awaitsOthers(this.#worker.lease.id, board.workers)) {
       // The items of a stopped worker wait for its replacement.
@@ -213,7 +216,8 @@ class SetWorker {
       });
       if (!this.#departures.endsReservation(this.#copy)) return reservedMs;
     }
-    return void (await this.#storeRecord(source, { expected: this.#nextExpected(undefined).expected }));
+    await this.#storeRecord(source, { expected: this.#nextExpected(undefined).expected });
+    return undefined;
   }
 
   /** Returns the expected number of workers to store, and the time until it may change. */

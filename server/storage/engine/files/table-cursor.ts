@@ -80,7 +80,7 @@ export class TableCursor {
 
   async #nextBlocks(index: Iterator<IndexEntry>): Promise<readonly Buffer[]> {
     const blocks: Buffer[] = [];
-    for (let bytes = 0; bytes < WINDOW_BYTES && !this.#isAtEnd; ) {
+    for (let bytes = 0; bytes < WINDOW_BYTES && !this.#isAtEnd;) {
       const next = index.next();
       this.#isAtEnd = next.done === true;
       if (next.done === true || next.value.lastKey.compare(this.#range.gte) < 0) continue;

@@ -83,7 +83,7 @@ class BlockWalk {
    */
   async #endOf(start: number, after: number): Promise<number | undefined> {
     let state = CRC_START;
-    for (let at = start; at + TRAILER_BYTES <= this.#end; ) {
+    for (let at = start; at + TRAILER_BYTES <= this.#end;) {
       const part = await this.#file.from(at, TRAILER_BYTES);
       const count = Math.min(part.length, this.#end - at) - TRAILER_BYTES + 1;
       if (count <= 0) return undefined;

@@ -171,7 +171,7 @@ function isTorn(block: Buffer, at: number, isLast: boolean): boolean {
   // If the checksum matches the rest of the file, the fragment is complete and its length field is corrupt.
   if (isLast && isIntact(block, at, block.length)) return false;
   if (isLast && end > block.length) return true;
-  for (let from = at; from < Math.min(end, block.length); ) {
+  for (let from = at; from < Math.min(end, block.length);) {
     const sectorEnd = Math.min(from + SECTOR_BYTES - (from % SECTOR_BYTES), block.length);
     // A zeroed sector was never written, so the write is torn, even if only one byte of the fragment is in that sector.
     if (block.subarray(from, sectorEnd).every((byte) => byte === 0)) return true;

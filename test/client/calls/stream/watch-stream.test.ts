@@ -8,7 +8,6 @@ import { History } from '../../../../client/calls/history.js';
 import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
 import { type Revision, revision } from '../../../../client/core/ids.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { namespaceFrom } from '../../../../client/wire/key-range.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 import { ScriptedMembers } from '../../scripted-streams.js';
@@ -100,7 +99,7 @@ function received(notifications: WatchNotification | undefined): string {
  */
 async function watchOfFormerCluster() {
   const setup = new Setup();
-  const newest = createDeferred<Revision>();
+  const newest = Promise.withResolvers<Revision>();
   setup.history.begin(() => newest.promise);
   setup.created(7);
   setup.members.last.end();

@@ -39,7 +39,7 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'redis')
 
           .replaceAll('127.0.0.1:6379', `127.0.0.1:${redis()}`);
         await writeFile(join(folder, `${baseNameOf(name)}.mts`), text);
-        const compiled = await transform(text, { loader: 'ts', target: 'node20' });
+        const compiled = await transform(text, { loader: 'ts', target: 'node26' });
         await writeFile(join(folder, `${baseNameOf(name)}.mjs`), compiled.code);
       }
     });

@@ -15,7 +15,6 @@ import {
   requestClaim,
 } from '../../../../client/integrations/fence/index.js';
 import { QuorateError } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { requireDatabase, useDatabase } from './databases.js';
 import { createRegisters, openPool, openRegister } from './postgres-register.js';
 import { testNoLostUpdates, type Register, unheld } from './two-holders.js';
@@ -100,7 +99,9 @@ describe.skipIf(!requireDatabase('postgres'))('an HTTP service that checks fenci
       name,
       claimAndRead: async (token) => Number(await send(token)),
       readUnclaimed: async () => Number(await send(undefined)),
-      write: async (token, value) => void (await send(token, String(value))),
+      write: async (token, value) => {
+        await send(token, String(value));
+      },
     };
   };
 
@@ -108,7 +109,7 @@ describe.skipIf(!requireDatabase('postgres'))('an HTTP service that checks fenci
 
   it('rejects an in-flight write if a higher token arrives between the token check and the write', async () => {
     const register = await openRemote();
-    const [passed, overtaken] = [createDeferred<void>(), createDeferred<void>()];
+    const [passed, overtaken] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     service.beforeWrite = () => {
       service.beforeWrite = async () => undefined;
       passed.resolve();

@@ -3,7 +3,6 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Client } from '../../../../client/index.js';
 import { fenced, type FencingGrant } from '../../../../client/integrations/fence/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { startCluster, startWithClients, waitFor } from '../../fixture.js';
 import { runOneItem } from '../../recipes/contract/worker-rows.js';
 
@@ -13,7 +12,7 @@ const kindOf = (text: string): string => (text.endsWith('ROLLBACK') ? 'ROLLBACK'
 /** Queues statements as `pg` does. The step `blocked` waits for `unblock`. */
 function fakePool(blocked = 'body', canEnd = true) {
   const events: string[] = [];
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const step = async (event: string): Promise<void> => {
     events.push(event);
     if (event === blocked) await gate.promise;
@@ -47,7 +46,10 @@ function fakePool(blocked = 'body', canEnd = true) {
 type Hold = (client: Client, work: (grant: FencingGrant) => Promise<unknown>) => Promise<unknown>;
 const HOLDERS: Record<string, Hold> = {
   lock: (client, work) => client.locks.request('m', work),
-  term: (client, work) => client.election('e').lead(async (term) => void (await work(term))),
+  term: (client, work) =>
+    client.election('e').lead(async (term) => {
+      await work(term);
+    }),
   'cron run': (client, work) => client.cron('c', { rule: '* * * * *', timezone: 'UTC' }, work),
   partition: (client, work) => client.partitions('p', { count: 1 }).run(work),
   item: runOneItem,

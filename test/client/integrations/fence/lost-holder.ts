@@ -6,7 +6,6 @@ import { QuorateError } from '../../../../client/index.js';
 import { fenced, type FencedTransactionOptions, type SqlPool } from '../../../../client/integrations/fence/index.js';
 import { systemClock } from '../../../../client/lib/clock.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
-import { createDeferred } from '../../../../common/deferred.js';
 
 /** Starts a transaction whose callback runs until `finish`, which returns its error, or 'committed'. */
 export function startHolder(pool: SqlPool, name: string, token: number, options?: FencedTransactionOptions) {
@@ -17,8 +16,8 @@ export function startHolder(pool: SqlPool, name: string, token: number, options?
     deps: { clock: systemClock, logger: { ...silentLogger, warn } },
     signals: [ending.signal],
   }));
-  const entered = createDeferred<Pick<Pool, 'query'>>();
-  const finished = createDeferred<string>();
+  const entered = Promise.withResolvers<Pick<Pool, 'query'>>();
+  const finished = Promise.withResolvers<string>();
   const body = (tx: Pick<Pool, 'query'>): Promise<string> => {
     entered.resolve(tx);
     return finished.promise;

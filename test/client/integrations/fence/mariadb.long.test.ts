@@ -3,7 +3,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createPool, type Pool, type PoolConnection, type PoolOptions, type RowDataPacket } from 'mysql2/promise';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Claim, createFences, fenced } from '../../../../client/integrations/fence/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { requireDatabase, useDatabase } from './databases.js';
 import { testLoss } from './lost-holder.js';
 import {
@@ -122,7 +121,7 @@ describe.skipIf(!requireDatabase('mariadb'))('a MySQL transaction guarded by a f
   it('blocks a newer lock holder until the older one commits, so the newer one reads the committed write', async () => {
     const register = await openRegister(pool);
     await register.write(1, 5);
-    const claimed = createDeferred<void>();
+    const claimed = Promise.withResolvers<void>();
     const older = register.increment(1, async () => {
       claimed.resolve();
       await delay(300);

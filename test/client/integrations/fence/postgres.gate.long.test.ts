@@ -10,7 +10,6 @@ import {
   type FencedTransactionOptions,
   postgresSink,
 } from '../../../../client/integrations/fence/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { connect, del, type FeedSink, put, QuorateError } from '../../../../client/index.js';
 import { startServer } from '../../../../server/index.js';
 import { applyBatch, CREATE_COPY, readCopy, readDeliveries } from '../../recipes/feed/postgres-copy.js';
@@ -127,7 +126,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
 
   it('blocks a newer lock holder until the older one commits, so the newer one reads the committed write', async () => {
     const register = await openRegister(pool);
-    const claimed = createDeferred<void>();
+    const claimed = Promise.withResolvers<void>();
     const older = register.increment(1, async () => {
       claimed.resolve();
       await expect.poll(async () => (await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rowCount).toBe(1);
@@ -204,7 +203,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
 
   it('rejects statements that are sent after the callback has ended', async () => {
     const register = await openRegister(pool);
-    const failed = createDeferred<void>();
+    const failed = Promise.withResolvers<void>();
     let late: Promise<unknown> = Promise.resolve();
     const body = fenced(pool, { name: register.name, grant: unheld(1) }, (tx) => {
       late = failed.promise.then(() => tx.query('UPDATE registers SET value = 1'));

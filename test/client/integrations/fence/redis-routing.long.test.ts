@@ -24,7 +24,9 @@ async function connected<Client extends { connect(): Promise<unknown>; close(): 
   client: Client,
 ): Promise<Client> {
   await client.connect();
-  onTestFinished(async () => void (await client.close()));
+  onTestFinished(async () => {
+    await client.close();
+  });
   return client;
 }
 

@@ -23,7 +23,9 @@ async function openRegister(redis: RedisClient): Promise<Register & { readonly n
     name,
     claimAndRead: async (token) => Number((await fencedRedis(redis, claim(token), [['GET', name]]))[0] ?? 0),
     readUnclaimed: async () => Number((await plainly(redis, ['GET', name])) ?? 0),
-    write: async (token, value) => void (await fencedRedis(redis, claim(token), [['SET', name, String(value)]])),
+    write: async (token, value) => {
+      await fencedRedis(redis, claim(token), [['SET', name, String(value)]]);
+    },
   };
 }
 

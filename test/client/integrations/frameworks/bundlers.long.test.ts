@@ -16,7 +16,7 @@ import { NEXT, NEXT_PACKAGES, NO_TELEMETRY, NO_UPGRADE_CHECK, untilPrinted } fro
 
 const run = promisify(execFile);
 /** The minifier of webpack 5.114.5 generates wrong code for grpc-js. */
-const WEBPACK_PACKAGES = ['webpack@5.114.4', 'webpack-cli@6.0.1'];
+const WEBPACK_PACKAGES = ['webpack@5.114.6', 'webpack-cli@8.1.2'];
 const RESULT = 'locked scheduled';
 
 const workOf = (name: string, endpoint: string): string => `
@@ -99,7 +99,9 @@ describe.each([
       logFile: join(project, 'next.log'),
       env: NO_TELEMETRY,
     });
-    onTestFinished(async () => void (await server.stop()));
+    onTestFinished(async () => {
+      await server.stop();
+    });
     await untilPrinted(server, /Ready in/);
     const response = await fetch(`http://127.0.0.1:${port}/work`, { method: 'POST' });
     expect(await response.text()).toBe(RESULT);

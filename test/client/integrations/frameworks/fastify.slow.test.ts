@@ -18,7 +18,6 @@ import {
   type QuorateRouteConfig,
 } from '../../../../client/integrations/fastify/index.js';
 import { type Client, isReady } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { startServer } from '../../../../server/index.js';
 import type { TestCluster } from '../../../../testing/index.js';
 import { startWithClients, waitFor } from '../../fixture.js';
@@ -92,7 +91,7 @@ describe('the Fastify plugin', () => {
     ['records a job as done', 'void', 0],
   ])('%s if the job calls app.close() with %s', async (_, call, jobsLeft) => {
     const app = await drive(create({ ...ownClient, namespace: 'app/' }));
-    const closed = createDeferred<void>();
+    const closed = Promise.withResolvers<void>();
     await other.queue('q').add(1);
     const consumer = app.quorate.queue('q').process(async () => {
       const closing = app.close();
@@ -381,7 +380,7 @@ describe('a Fastify route with idempotency keys', () => {
     async function blocked(server: FastifyServerOptions = {}) {
       const member = await startServer({ dataDir: ':memory:' });
       const app = await create({ endpoints: member }, server);
-      const [entered, gate] = [createDeferred<FastifyRequest>(), createDeferred<void>()];
+      const [entered, gate] = [Promise.withResolvers<FastifyRequest>(), Promise.withResolvers<void>()];
       onTestFinished(() => app.close().then(() => member.stop()));
       addRoute(app, { idempotency: { scope, timeout: 60_000 } }, async (request) => {
         entered.resolve(request);

@@ -64,7 +64,9 @@ describe.runIf(needsNightly() && requirePeer('quorate'))('the Next.js applicatio
       logFile: join(project, `${logs}.log`),
       env: { ...NO_TELEMETRY, QUORATE_ENDPOINTS: endpoints, ...env },
     });
-    onTestFinished(async () => void (await program.stop()));
+    onTestFinished(async () => {
+      await program.stop();
+    });
     return program;
   }
 
@@ -80,7 +82,9 @@ describe.runIf(needsNightly() && requirePeer('quorate'))('the Next.js applicatio
     for (const spec of members) {
       await rm(spec.dataDir, { recursive: true, force: true });
       const member = await startMember('quorate', spec);
-      onTestFinished(async () => void (await member.stop()));
+      onTestFinished(async () => {
+        await member.stop();
+      });
     }
     const client = createClient({ endpoints, timeout: 60_000, logger: silentLogger });
     onTestFinished(() => client.close());

@@ -142,11 +142,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
   }
 
   it.concurrent('repeats no cron tick and never has two leaders while NestJS instances are killed', async (context) => {
-    // With this flag, `require` loads the CommonJS build, as in Jest. Without it, Node.js loads the ES modules.
-    const flagsOf = (number: number): string[] => (number % 2 === 0 ? ['--no-experimental-require-module'] : []);
-    await runUnderKills((number) =>
-      start(context, `nest-${number}`, [...flagsOf(number), join(project, 'nestjs-app.cjs')]),
-    );
+    await runUnderKills((number) => start(context, `nest-${number}`, [join(project, 'nestjs-app.cjs')]));
   });
 
   it.concurrent('repeats no cron tick and never has two leaders while Fastify instances are killed', async (context) => {
@@ -163,7 +159,9 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     };
     const { all } = await runUnderKills(
       (number) => start(context, `fastify-${number}`, [join(project, 'fastify-app.js')]),
-      async ({ running }) => void (await Promise.all(running.map(charge))),
+      async ({ running }) => {
+        await Promise.all(running.map(charge));
+      },
     );
     expect(receipts.size).toBe(1);
     expect(all.flatMap((program) => outputOf(program).match(/charges: /g) ?? [])).toHaveLength(1);

@@ -6,7 +6,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type ConnectOptions } from '../../../../client/index.js';
 import { clusterCron } from '../../../../client/cron-index.js';
 import { systemClock } from '../../../../client/lib/clock.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { type RunningServer, startServer } from '../../../../server/index.js';
 import { NodeCronJob, type Start, until } from './node-cron-job.js';
@@ -58,7 +57,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       const [client, { name, tasks }] = [await newClient(), newJob()];
       const slots: number[] = [];
       const job = async ({ date }: imported.TaskContext): Promise<void> => {
-        if (slots.push(date.getTime()) === 1) await createDeferred().promise;
+        if (slots.push(date.getTime()) === 1) await Promise.withResolvers().promise;
         throw new Error('no database');
       };
       const cluster = await clusterCron(client, { name, timezone: 'UTC', ...options });
@@ -90,7 +89,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
 
     it('closes the client at the timeout of a close in the signal handler of a job', async () => {
       const client = await newClient();
-      const leases = createDeferred<number>();
+      const leases = Promise.withResolvers<number>();
       const close = (): void => void client.close({ timeout: 100 }).then(() => leases.resolve(client.stats().leases));
       const job = newJob(async () => {
         // Node.js calls a signal handler in the async context of its registration.
@@ -116,7 +115,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
     });
 
     it('lets the job of a closing instance finish, and continues on another instance', async () => {
-      const ended = createDeferred<void>();
+      const ended = Promise.withResolvers<void>();
       const job = newJob(() => (job.starts.length === 1 ? ended.promise : undefined));
       const [first, second] = [await newClient(), await newClient()];
       const { cluster, task } = await job.on(first);
@@ -194,7 +193,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
 
     it('has its error recorded on the run that threw it, even if several runs end at the same time', async () => {
       const client = await newClient();
-      const ended = createDeferred<void>();
+      const ended = Promise.withResolvers<void>();
       const job = newJob(async ({ token }) => {
         await ended.promise;
         if (token !== job.starts[1]?.run.token) throw new Error(String(token));
@@ -222,7 +221,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
   describe('a run that outlasts the next ticks', () => {
     it.each(['forbid', 'queue'] as const)('causes those ticks to be skipped with overlap: %s', async (overlap) => {
       const [first, second] = [await newClient(), await newClient()];
-      const ended = createDeferred<void>();
+      const ended = Promise.withResolvers<void>();
       const job = newJob(() => (job.starts.length === 1 ? ended.promise : undefined));
       await job.on(first, { overlap });
       await job.on(second, { overlap });

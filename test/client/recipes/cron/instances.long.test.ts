@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { connect } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { until } from '../../../harness/cluster.js';
 import { requirePeer, useMembers } from '../../../harness/etcd.js';
 import { isNightly } from '../../../harness/seed.js';
@@ -85,7 +84,7 @@ describe.runIf(requirePeer('quorate')).concurrent('cron instances in separate pr
     const next = Math.ceil(Date.now() / 1_000) + 2;
     const [first = 0, ...missed] = [next, next + 5, next + 6, next + 7].map((second) => second * 1_000);
     const rule = `${[first, ...missed].map((slot) => new Date(slot).getUTCSeconds()).join(',')} * * * * *`;
-    const ran = createDeferred<void>();
+    const ran = Promise.withResolvers<void>();
     await client.cron(name, { rule, timezone: 'UTC', missed: 'once' }, () => ran.resolve());
     await ran.promise;
     await client.close();

@@ -1,6 +1,6 @@
 /** Compares our scheduled times with node-cron for rule syntax, and with croner for daylight saving changes. */
 import { Cron } from 'croner';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createTask, parse, validate } from 'node-cron';
 import { describe, expect, it } from 'vitest';
 import { slotsOf } from '../../../../client/recipes/cron/slots.js';
@@ -63,8 +63,8 @@ describe('cron run times', () => {
   const rule = (minutes: fc.Arbitrary<string>, hours: fc.Arbitrary<string>) =>
     fc.tuple(minutes, hours, fc.oneof(days, moreDays)).map((fields) => fields.join(' '));
 
-  function compare(timezone: string, rules: fc.Arbitrary<string>, instants: fc.Arbitrary<number>): void {
-    fc.assert(
+  async function compare(timezone: string, rules: fc.Arbitrary<string>, instants: fc.Arbitrary<number>): Promise<void> {
+    await fc.assert(
       fc.property(rules, instants, (drawn, after) => {
         expect(validate(drawn)).toBe(true);
         const expected = new Cron(drawn, { ...options, timezone }).nextRun(new Date(after));
@@ -78,8 +78,8 @@ describe('cron run times', () => {
 
   it.each(['UTC', 'Asia/Kolkata'])(
     'match those of the croner library in %s, which has no daylight saving time',
-    (timezone) => {
-      compare(timezone, rule(anyMinutes, fc.oneof(fixedHours, fc.constantFrom('*', '*/5'))), anyInstant);
+    async (timezone) => {
+      await compare(timezone, rule(anyMinutes, fc.oneof(fixedHours, fc.constantFrom('*', '*/5'))), anyInstant);
     },
   );
 
@@ -91,13 +91,13 @@ describe('cron run times', () => {
     ['America/Havana', '2026-03-08T05:00Z', '2026-11-01T05:00Z'],
   ])(
     'match those of the croner library in %s, including around the DST changes at %s and %s',
-    (timezone, ...changes) => {
+    async (timezone, ...changes) => {
       const offsets = fc.integer({ min: -30 * 60, max: 6 * 60 }).map((minutes) => minutes * 60_000);
       const around = fc
         .tuple(fc.constantFrom(...changes), offsets)
         .map(([change, offset]) => Date.parse(change) + offset);
       const rules = fc.oneof(rule(fixedMinutes, fixedHours), rule(anyMinutes, fc.constant('*')));
-      compare(timezone, rules, fc.oneof(anyInstant, { weight: 3, arbitrary: around }));
+      await compare(timezone, rules, fc.oneof(anyInstant, { weight: 3, arbitrary: around }));
     },
   );
 });

@@ -1,5 +1,5 @@
 /** Compares the computed slots with a brute-force scan of every local time around a change of UTC offset. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RuleFields } from '../../../../client/recipes/cron/days.js';
 import { slotsOf } from '../../../../client/recipes/cron/slots.js';
@@ -87,14 +87,14 @@ function rules(seconds: readonly number[]): fc.Arbitrary<RuleFields> {
   });
 }
 
-function check(span: Span, seconds: readonly number[]): void {
+async function check(span: Span, seconds: readonly number[]): Promise<void> {
   const { start, middle, end } = span;
   const instants = fc.oneof(
     fc.integer({ min: start, max: end }),
     fc.integer({ min: -3 * HOUR, max: 3 * HOUR }).map((offset) => Math.min(end, Math.max(start, middle + offset))),
     fc.constantFrom(middle - SECOND, middle - 1, middle),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(rules(seconds), instants, instants, (fields, after, until) => {
       const slots = slotsOf(fields, span.timezone);
       const expected = slotsIn(span, fields);
@@ -128,8 +128,8 @@ describe('cron run times compared with a brute-force scan of every minute', () =
     // 30 December 2011 is missing.
     ['Pacific/Apia', '2011-12-30T10:00Z'],
     ['Asia/Kolkata', '2026-03-29T01:00Z'],
-  ])('are equal in the time zone %s around the time %s', (timezone, middle) => {
-    check(readSpan(timezone, middle, MINUTE, 40 * HOUR), [0]);
+  ])('are equal in the time zone %s around the time %s', async (timezone, middle) => {
+    await check(readSpan(timezone, middle, MINUTE, 40 * HOUR), [0]);
   });
 });
 
@@ -139,7 +139,7 @@ describe('cron run times compared with a brute-force scan of every second', () =
     ['Europe/Berlin', '2026-10-25T01:00Z'],
     // The offset was 44 minutes and 30 seconds.
     ['Africa/Monrovia', '1972-01-07T00:44:30Z'],
-  ])('are equal in the time zone %s around the time %s', (timezone, middle) => {
-    check(readSpan(timezone, middle, SECOND, 3 * HOUR), range(0, 59));
+  ])('are equal in the time zone %s around the time %s', async (timezone, middle) => {
+    await check(readSpan(timezone, middle, SECOND, 3 * HOUR), range(0, 59));
   });
 });

@@ -3,7 +3,6 @@ import { describe, expect, it, vi } from 'vitest';
 import { type Client, type LockCallback, put, type RunOptions } from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { BACKGROUND_RELEASES_MAX } from '../../../../client/recipes/locks/background-releases.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { errorOf, startCluster, waitFor } from '../../fixture.js';
 
 type Run = (client: Client, body: LockCallback<unknown>, options: RunOptions) => Promise<unknown>;
@@ -127,7 +126,7 @@ describe('a call with waitForRelease: false', () => {
   it('waits while the most background releases are pending', async () => {
     const { cluster, client, isolate, waitAfter } = await start();
     const count = BACKGROUND_RELEASES_MAX + 2;
-    const end = createDeferred<void>();
+    const end = Promise.withResolvers<void>();
     let [started, settled] = [0, 0];
     const body = () => ((started += 1), end.promise);
     for (let index = 0; index < count; index += 1)

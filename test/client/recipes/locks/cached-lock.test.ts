@@ -143,7 +143,7 @@ describe('a mutex with keepFor (the client caches the lock after release)', () =
     await lock.release();
     await grants.force(`mutex/${name}`, lock.token);
     const deadline = performance.now() + 20_000;
-    for (let token = lock.token; token < lock.token + USES; ) {
+    for (let token = lock.token; token < lock.token + USES;) {
       expect(performance.now()).toBeLessThan(deadline);
       const next = await mutex.acquire();
       token = next.token;
@@ -158,7 +158,7 @@ describe('a mutex with keepFor (the client caches the lock after release)', () =
 
   it('starves neither the event loop nor other waiters in a tight acquire loop', async () => {
     const busy = (ms: number): void => {
-      for (const until = performance.now() + ms; performance.now() < until; );
+      for (const until = performance.now() + ms; performance.now() < until;);
     };
     await (await mutex.acquire()).release();
     let uses = 0;

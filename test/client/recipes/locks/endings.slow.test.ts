@@ -1,7 +1,6 @@
 /** Tests the ways in which a lock can end, beyond the rules that `contract.slow.test.ts` checks for every recipe. */
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.js';
 import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.js';
 
@@ -237,7 +236,7 @@ describe('mutex.run whose release gets no response', () => {
 describe('client.once before the start of its function', () => {
   it('queues again after a loss', async () => {
     const { cluster, client, other } = await startWithClients();
-    const failing = createDeferred<void>();
+    const failing = Promise.withResolvers<void>();
     void other.once('k', () => failing.promise).catch(() => undefined);
     await cluster.advance(100);
     const result = client.once('k', ({ state }) => state);

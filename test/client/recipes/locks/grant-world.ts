@@ -3,7 +3,6 @@
  * the lock's actual state in the cluster, and checks the application's results against that state.
  */
 import assert from 'node:assert/strict';
-import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { Lease } from '../../../../client/api/lease.js';
 import type { ReleaseOutcome } from '../../../../client/api/txn-releases.js';
 import type { CallOptions } from '../../../../client/calls/caller.js';
@@ -67,10 +66,10 @@ export class GrantWorld {
   readonly #lease: Lease;
   readonly #grant: Grant;
   readonly #stop = new AbortController();
-  readonly #callback = createDeferred<void>();
+  readonly #callback = Promise.withResolvers<void>();
   readonly #losses: string[] = [];
-  readonly #releases = new Set<{ readonly isHandover: boolean; readonly reply: Deferred<boolean> }>();
-  #subscription: Deferred<unknown> | undefined;
+  readonly #releases = new Set<{ readonly isHandover: boolean; readonly reply: PromiseWithResolvers<boolean> }>();
+  #subscription: PromiseWithResolvers<unknown> | undefined;
   #isUseEnded = false;
   /** The earliest time for a release of a lock whose holder may still be working. */
   #releasableAt = 0;
@@ -180,7 +179,7 @@ export class GrantWorld {
   async finish(): Promise<void> {
     const order = ['the handover is refused', 'the cluster executes the request', 'the response arrives'];
     for (const waits of [false, true]) {
-      for (let next; (next = [...order, 'the callback returns'].find((name) => this.events()[name])); )
+      for (let next; (next = [...order, 'the callback returns'].find((name) => this.events()[name]));)
         await this.step(next);
       if (!waits) await this.#clock.advance(2 * DELAY_MS);
     }
@@ -200,7 +199,7 @@ export class GrantWorld {
 
   #call({ kind, body }: Request<unknown>, options: CallOptions): Promise<unknown> {
     if (kind === 'grantAwait') {
-      this.#subscription = createDeferred();
+      this.#subscription = Promise.withResolvers();
       const waiting = withTimeout(this.#clock, { signal: options.signal }, this.#subscription.promise);
       return waiting.finally(() => (this.#subscription = undefined));
     }
@@ -209,7 +208,7 @@ export class GrantWorld {
     const isKnownGone = facts.loss === 'evicted' || facts.ending === 'confirmed' || facts.isCached;
     const isOver = facts.loss !== undefined || facts.ending === 'unanswered';
     if (isKnownGone || (facts.isGoneReported && isOver)) this.#violation = 'a needless release';
-    const release = { isHandover: body.includes('successor'), reply: createDeferred<boolean>() };
+    const release = { isHandover: body.includes('successor'), reply: Promise.withResolvers<boolean>() };
     this.#releases.add(release);
     return withTimeout(this.#clock, options, release.reply.promise).finally(() => this.#releases.delete(release));
   }

@@ -228,7 +228,7 @@ describe('a mutex', () => {
       await (await next).release();
       await (await one.barrier(name).enter({ count: 1, signal })).leave({ signal });
     }
-    // In Node.js 20, AbortSignal.any keeps its dependent signals under this symbol.
+    // AbortSignal.any keeps its dependent signals under this symbol.
     const symbol = Object.getOwnPropertySymbols(signal).find(({ description }) => description === 'kDependantSignals');
     const followers = symbol === undefined ? undefined : (Reflect.get(signal, symbol) as Set<unknown> | undefined);
     expect([getEventListeners(signal, 'abort').length, followers?.size ?? 0]).toEqual([0, 0]);

@@ -2,7 +2,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { whenHeld } from '../../../../client/index.js';
 import { z } from 'zod';
-import { createDeferred } from '../../../../common/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { enableAuth, ROOT } from '../../auth-fixture.js';
 import { SdkCluster } from '../../sdk-cluster.js';
@@ -93,7 +92,7 @@ it('after a rollback, the late acknowledgement of a job leaves another job with 
   const options = { value: z.string() };
   const queue = client.queue('work', options);
   const started: string[] = [];
-  const finish = createDeferred<void>();
+  const finish = Promise.withResolvers<void>();
   const work = async ({ value }: { readonly value: string }): Promise<void> => {
     started.push(value);
     await finish.promise;

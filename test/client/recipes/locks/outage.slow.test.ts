@@ -261,7 +261,8 @@ const more: Readonly<Record<string, Scenario>> = {
     const changed = new Promise((resolve) => config.onChange(resolve));
     await outageOver;
     const write = (): ReturnType<Client['kv']['put']> => rival.kv.put(`${name}/a`, '1', ENDLESS);
-    await Promise.all([changed, mirror.waitFor((await write().catch(write)).revision)]);
+    const { revision } = await write().catch(write);
+    await Promise.all([changed, mirror.waitFor(revision)]);
     return mirror.get('a') === 1 && config.value === 1;
   },
   async 'mutex.run with keepFor'({ client, name, begin }) {

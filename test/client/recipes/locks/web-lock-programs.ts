@@ -1,7 +1,7 @@
 /**
- * Random programs for a Web Locks `LockManager`. Node.js 24 runs this file uncompiled, so it imports only types.
+ * Random programs for a Web Locks `LockManager`. Node.js runs this file uncompiled, so it imports only types.
  *
- * Node.js 24.24 departs from the specification as follows. web-locks.slow.test.ts covers the omitted cases.
+ * Node.js departs from the specification as follows. web-locks.slow.test.ts covers the omitted cases.
  * - An aborted request stays queued until it could be granted. So no program aborts an exclusive waiter behind a shared
  *   request, and the waiters of a name are not compared from an abort until the name is free.
  * - A callback with a `signal` starts late. So the reference run waits after each request of a burst, and sorts the
@@ -28,9 +28,7 @@ interface RequestStep {
 
 /** The steps up to a `settle` run in one tick. `pick` selects among the running callbacks or the open signals. */
 export type Step =
-  | RequestStep
-  | { readonly kind: 'finish' | 'abort'; readonly pick: number }
-  | { readonly kind: 'settle' };
+  RequestStep | { readonly kind: 'finish' | 'abort'; readonly pick: number } | { readonly kind: 'settle' };
 
 /** The observable state at a `settle` step. */
 export interface Observation {

@@ -1,15 +1,13 @@
-/** Compares `client.locks` with `navigator.locks` of Node.js 24, and with TypeScript's `LockManager`. */
+/** Compares `client.locks` with `navigator.locks` of Node.js, and with TypeScript's `LockManager`. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../server/lib/random.js';
-import { installNode } from '../../../harness/node-release.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 import { startCluster } from '../../fixture.js';
 import { generateProgram, type Observation, runProgram } from './web-lock-programs.js';
 
 const root = resolve(import.meta.dirname, '../../../..');
-const node24 = await installNode('24');
 const first = firstSeed();
 const programs = Array.from({ length: runs({ always: 60, nightly: 2_000 }) }, (_, index) => {
   const random = seededRandom(first + index);
@@ -25,11 +23,11 @@ const REFERENCE = `
     results.push(await runProgram(navigator.locks, steps, setImmediate, true));
   console.log(JSON.stringify(results));`;
 
-describe.skipIf(node24 === undefined)('client.locks and navigator.locks', () => {
+describe('client.locks and navigator.locks', () => {
   let expected: Observation[][] = [];
   beforeAll(() => {
     const options = { input: JSON.stringify(programs), encoding: 'utf8', maxBuffer: 2 ** 28 } as const;
-    expected = JSON.parse(execFileSync(join(node24 ?? '', 'node'), ['--input-type=module', '-e', REFERENCE], options));
+    expected = JSON.parse(execFileSync(process.execPath, ['--input-type=module', '-e', REFERENCE], options));
   });
 
   it.each(programs)(

@@ -1,7 +1,6 @@
 /** Every recipe with default options, and the rules that it must follow in an outage. */
 import { expect } from 'vitest';
 import { type Client, type Grant, isLockLost, type Term, workSet } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { NOBODY } from '../../../../server/state/model/caller.js';
 import { aborted } from '../../fixture.js';
 import { leaderOf } from '../../fixture-internals.js';
@@ -40,7 +39,7 @@ async function isQueueDone(client: Client, name: string): Promise<boolean> {
 /** `a` holds the lock through the outage, and the other workers wait for it. */
 function passesOn(name: string, run: Start<Handle>): Recipe {
   return async ({ cluster, workers: [holder, ...waiters], ms, began, ended }) => {
-    const held = createDeferred<Handle>();
+    const held = Promise.withResolvers<Handle>();
     const turns: string[] = [];
     let endedAt = Infinity;
     const beganAt = began.then(() => cluster.now);

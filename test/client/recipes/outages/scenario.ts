@@ -1,6 +1,5 @@
 /** Runs a set of recipes through one outage of a shared cluster, on virtual time. */
 import type { Client } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import type { TestCluster } from '../../../../testing/index.js';
 import { startCluster } from '../../fixture.js';
 
@@ -82,7 +81,7 @@ export async function runOutage(row: Row, recipes: Readonly<Record<string, Recip
   const workers = [await connect('a'), await connect('b'), await connect('c')] as const;
   const caller = await connect('caller');
   const returning = row.order.flatMap((name) => workers.filter((worker) => worker.name === name));
-  const [began, ended] = [createDeferred<void>(), createDeferred<void>()];
+  const [began, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const scenario = { ...row, cluster, workers, returning, caller, began: began.promise, ended: ended.promise };
   const starts = Object.entries(recipes).map(async ([name, start]) => ({ name, check: await start(scenario) }));
   const checks = await cluster.advanceUntil(Promise.all(starts));

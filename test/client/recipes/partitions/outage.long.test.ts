@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { aborted, startWithClients } from '../../fixture.js';
 import { countCommands } from '../../fixture-internals.js';
 import { NAMES, OUTAGES, startFleet } from '../fleet.js';
@@ -86,7 +85,7 @@ describe('a partition after an outage', () => {
 
   it.each(['returns', 'hangs'])('waits for its own earlier callback, which %s', async (end) => {
     const { cluster, client } = await startWithClients();
-    const step = createDeferred<void>();
+    const step = Promise.withResolvers<void>();
     const starts: number[] = [];
     void client.partitions('work', { count: 2 }).run(({ index, signal }) => {
       starts.push(index);

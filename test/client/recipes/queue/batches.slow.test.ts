@@ -2,7 +2,6 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Client, Job } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { decodeJob, queueKeys } from '../../../../common/recipes/queue.js';
 import { never, startWithClients, waitFor } from '../../fixture.js';
 import { countCommands } from '../../fixture-internals.js';
@@ -162,7 +161,7 @@ describe('a consumer of short jobs', () => {
 
   it('acknowledges the other jobs of a batch in which one acknowledgement is fenced', async () => {
     const { cluster, client, queue, started } = await withBacklog(8);
-    const gate = createDeferred<void>();
+    const gate = Promise.withResolvers<void>();
     const run = ({ value }: Job<number>) => (started.push(value) <= 4 ? gate.promise : undefined);
     void queueOf(client).process(run, { concurrency: 4 });
     await cluster.advance(100);

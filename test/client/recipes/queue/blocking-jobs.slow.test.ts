@@ -1,7 +1,6 @@
 /** Virtual time cannot pass inside a function, so this test uses the real clock. */
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { startServer } from '../../../../server/index.js';
 
 const JOBS = 3_000;
@@ -12,7 +11,7 @@ it('a consumer hands back the jobs that it has claimed ahead after one function 
   onTestFinished(() => client.close().then(() => server.stop()));
   const queue = client.queue<number>('jobs');
   await Promise.all(Array.from({ length: JOBS }, (_, value) => queue.add(value)));
-  const blockedInARow = createDeferred<number>();
+  const blockedInARow = Promise.withResolvers<number>();
   const stop = new AbortController();
   let [inThisTurn, blocked] = [0, 0];
   const run = () => {

@@ -4,7 +4,6 @@ import { z } from 'zod';
 import { Txn } from '../../../../client/api/txn.js';
 import type { Client, Job } from '../../../../client/index.js';
 import { QueueStore } from '../../../../client/recipes/queue/queue-store.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { startWithClients } from '../../fixture.js';
 
 const queueOf = (client: Client) => client.queue('reports', { value: z.string() });
@@ -14,7 +13,7 @@ async function startWithDelayedJob() {
   const { cluster, client, other } = await startWithClients();
   const queue = queueOf(other);
   await queue.schedule('acme', { every: 10_000 }, 'a');
-  const delivery = createDeferred<void>();
+  const delivery = Promise.withResolvers<void>();
   const commit = Reflect.get(Txn.prototype, 'commit');
   const adds = vi.spyOn(QueueStore.prototype, 'add');
   const commits = vi.spyOn(Txn.prototype, 'commit').mockImplementation(function (this: Txn, options) {

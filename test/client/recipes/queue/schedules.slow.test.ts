@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, type Job, type ProcessOptions, type Timing } from '../../../../client/index.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { queueKeys } from '../../../../common/recipes/queue.js';
 import type { TestClusterOptions } from '../../../../testing/index.js';
 import { startWithClients, waitFor } from '../../fixture.js';
@@ -185,7 +184,7 @@ describe('a due time', () => {
 
   it('waits without writes for the earlier job, and then adds the latest missed time', async () => {
     const { cluster, queue, consume, started, advanceTo } = await start();
-    const ending = createDeferred<void>();
+    const ending = Promise.withResolvers<void>();
     await queue.schedule('acme', EACH_MINUTE, 'a');
     consume(() => ending.promise, { concurrency: 4 });
     await advanceTo(70);

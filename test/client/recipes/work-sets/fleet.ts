@@ -59,7 +59,9 @@ export async function startFleet(count: number, options: FleetOptions = {}, seed
     const body = async (item: Assignment, key: string): Promise<void> => {
       const { signal } = item;
       const start = { key, worker, at: cluster.now };
-      const forget = (): void => void (working.get(key) === start && working.delete(key));
+      const forget = (): void => {
+        if (working.get(key) === start) working.delete(key);
+      };
       let noticeAt: number | undefined;
       starts.push(start);
       if (working.has(key)) world.overlaps += 1;

@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import type { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { Logins } from '../../../../server/member/auth/logins.js';
@@ -95,7 +94,7 @@ describe('concurrent logins with the same password', () => {
 });
 
 it('at most two password hashes run concurrently, even if one is requested just as another finishes', async () => {
-  const [first, others] = [createDeferred<void>(), createDeferred<void>()];
+  const [first, others] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const started: string[] = [];
   const run = (name: string, until: Promise<void>): Promise<void> =>
     logins.run(() => {
@@ -118,7 +117,7 @@ describe('a queued password check', () => {
     const hashed: string[] = [];
     const matches = (password: string): Promise<boolean> => Promise.resolve(hashed.push(password) > 0);
     logins = new Logins({ secrets: { ...plainSecrets, matches }, clock: { now: () => now }, logger: silentLogger });
-    const busy = createDeferred<void>();
+    const busy = Promise.withResolvers<void>();
     const slots = [logins.run(() => busy.promise), logins.run(() => busy.promise)];
     const checks = queued.map(([password, leaves]) =>
       logins.check({ name: 'alice', password, address: 'h:1', isGone: () => leaves && now > 0 }, alice),

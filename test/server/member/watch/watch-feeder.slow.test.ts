@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { Event } from '../../../../server/state/model/result.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { checkWatches } from '../../../verification/checkers/watch-checker.js';
 import { spec } from '../../watch/hub-kit.js';
@@ -41,7 +40,7 @@ async function restart(cluster: NodeCluster): Promise<RunningMember> {
 
 /** Blocks history scans until the returned function is called. */
 function holdScans({ store }: RunningMember): () => void {
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const scan = store.scanRevisions.bind(store);
   store.scanRevisions = async (...range) => {
     await gate.promise;
@@ -52,7 +51,7 @@ function holdScans({ store }: RunningMember): () => void {
 
 /** Blocks reads of previous values until `release` is called. `held` returns the number of blocked reads. */
 function holdReads({ store }: RunningMember): { readonly release: () => void; readonly held: () => number } {
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   let held = 0;
   const read = store.readRevisions.bind(store);
   store.readRevisions = async (revisions) => {
@@ -391,7 +390,7 @@ describe('installing a snapshot on a follower', () => {
     const again = await cluster.start(id);
     await cluster.quiet();
     await fallBehind(cluster, leader, again);
-    const gate = createDeferred<void>();
+    const gate = Promise.withResolvers<void>();
     cluster.onRebuild = () => gate.promise;
     cluster.heal();
     await cluster.until(() => !again.node.isServing);
@@ -450,7 +449,7 @@ describe('watches under random writes and compactions', () => {
       }
       readers[random.below(readers.length)]?.stream.requestProgress();
     }
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       for (const reader of readers) {
         reader.isReading = true;
         reader.read();

@@ -1,5 +1,4 @@
 import { expect, it, vi } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { TestClock } from '../../../../server/index.js';
 import { LostRuns } from '../../../../server/member/work/lost-runs.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
@@ -8,7 +7,7 @@ const KEYS = ['cron/sync/live/2027-01-01T00:00:00.000Z'];
 
 it('waits once for a hung disk, and reads again after the read has failed', async () => {
   const clock = new TestClock();
-  const read = createDeferred<never>();
+  const read = Promise.withResolvers<never>();
   const readRevisions = vi.fn<() => Promise<never>>(() => read.promise);
   const lostRuns = new LostRuns({
     node: { machine: StateMachine.create({ members: [] }) },

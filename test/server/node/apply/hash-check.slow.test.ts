@@ -1,7 +1,6 @@
 /** Tests that members with diverged state are detected and stop serving. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { compareBigints } from '../../../../server/lib/bytes.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { LIMITS } from '../../../../server/node/limits.js';
@@ -206,7 +205,7 @@ describe('a state hash mismatch between two members', () => {
     injectDivergence(wrong);
     for (let count = 0; count < 30; count += 1) await write(leader);
     await nextCheck();
-    const later = createDeferred<void>();
+    const later = Promise.withResolvers<void>();
     const open = leader.store.openSnapshot.bind(leader.store);
     leader.store.openSnapshot = () => later.promise.then(open);
     const { store } = await cluster.start(offline.node.id);
@@ -261,7 +260,9 @@ describe('a member that has just joined', () => {
       raft: { ...raft, commitIndex: 5, isConfKnown: true, hasMatchedLeader: true },
       transport: {
         levelOf: () => 1,
-        send: (to, message) => void (message.kind === 'stateCheck' && checkRequests.push([to, message.index])),
+        send: (to, message) => {
+          if (message.kind === 'stateCheck') checkRequests.push([to, message.index]);
+        },
       },
       store: { hashes: stateHashes, markDiverged: () => Promise.resolve() },
       clock: { now: () => 0 },

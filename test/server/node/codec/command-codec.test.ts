@@ -1,6 +1,6 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import { CompareResult, LogCommand, SortOrder, SortTarget } from '@quorate/proto/quorate/internal/command.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../common/assert.js';
 import { NewerReleaseError } from '../../../../server/lib/newer-release-error.js';
@@ -19,8 +19,8 @@ function written(parts: Partial<LogCommand>): Buffer {
 }
 
 describe('log command codec', () => {
-  it('round-trips any command deterministically', () => {
-    fc.assert(
+  it('round-trips any command deterministically', async () => {
+    await fc.assert(
       fc.property(proposalId, command, (id, logged) => {
         const bytes = encodeCommand(id, logged);
         expect(decodeCommand(bytes)).toEqual({ id, command: logged, caller: 0 });
@@ -31,8 +31,8 @@ describe('log command codec', () => {
     );
   });
 
-  it('round-trips the optional session sequence number and caller ID', () => {
-    fc.assert(
+  it('round-trips the optional session sequence number and caller ID', async () => {
+    await fc.assert(
       fc.property(proposalId, command, stamp, (id, logged, written) => {
         const origin = { stamp: written, caller: 7 };
         expect(decodeCommand(encodeCommand(id, logged, origin))).toEqual({ id, command: logged, ...origin });
@@ -97,7 +97,7 @@ describe('log command codec', () => {
     for (const bytes of bad) expect(() => decodeCommand(bytes)).toThrow(InvariantError);
   });
 
-  it('throws only InvariantError or NewerReleaseError for random bytes', () => {
+  it('throws only InvariantError or NewerReleaseError for random bytes', async () => {
     const decode = (bytes: Uint8Array): unknown => {
       try {
         return decodeCommand(bytes);
@@ -105,7 +105,7 @@ describe('log command codec', () => {
         return error;
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         const result = decode(bytes);
         const isTypedError = result instanceof InvariantError || result instanceof NewerReleaseError;

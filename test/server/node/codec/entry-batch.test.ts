@@ -1,5 +1,5 @@
 import { LogBatch, LogCommand } from '@quorate/proto/quorate/internal/command.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../common/assert.js';
 import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
@@ -34,9 +34,9 @@ describe('batching of commands into Raft log entries', () => {
     expect(batchLengths(commands(1, 3 * half, 1))).toEqual([1, 1, 1]);
   });
 
-  it('assigns every command to exactly one non-empty batch', () => {
+  it('assigns every command to exactly one non-empty batch', async () => {
     const sizes = fc.array(fc.oneof(fc.constant('alone' as const), fc.integer({ min: 1, max: LIMITS.batchBytesMax })));
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (drawn) => {
         const lengths = batchLengths(commands(...drawn));
         expect(lengths.reduce((sum, length) => sum + length, 0)).toBe(drawn.length);

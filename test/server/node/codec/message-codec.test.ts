@@ -1,5 +1,5 @@
 import * as wire from '@quorate/proto/quorate/internal/raft.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../common/assert.js';
 import { WireWriter } from '../../../../server/lib/wire-writer.js';
@@ -23,9 +23,9 @@ function encodeAppend(sent: AppendRequest): Buffer {
 }
 
 describe('Raft message codec', () => {
-  it('round-trips every message type', () => {
+  it('round-trips every message type', async () => {
     const seen = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(message, (sent) => {
         seen.add(sent.type);
         expect(overTheWire(sent)).toEqual(sent);
@@ -35,8 +35,8 @@ describe('Raft message codec', () => {
     expect(seen.size).toBe(10);
   });
 
-  it('encodes entry data given as a plain Uint8Array', () => {
-    fc.assert(
+  it('encodes entry data given as a plain Uint8Array', async () => {
+    await fc.assert(
       fc.property(fc.array(entry, { maxLength: 5 }), (entries) => {
         const plain = entries.map((sent) => ({ ...sent, data: new Uint8Array(sent.data) }));
         const append = {

@@ -1,6 +1,6 @@
 /** Tests that the hand-written put codec encodes and decodes exactly like the generated one. */
 import { LogCommand, type Stamp as WireStamp } from '@quorate/proto/quorate/internal/command.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.js';
 import type { ProposalId } from '../../../../server/node/codec/logged-command.js';
@@ -49,8 +49,8 @@ function wireStamp({ session, sequence, settled }: Stamp): WireStamp {
 }
 
 describe('hand-written put codec', () => {
-  it('encodes the same bytes as the generated protobuf codec', () => {
-    fc.assert(
+  it('encodes the same bytes as the generated protobuf codec', async () => {
+    await fc.assert(
       fc.property(proposalId, put, anyStamp, caller, (id, command, written, by) => {
         expect(encodePut(id, command, written, by)).toEqual(generated(id, command, written, by));
         expect(encodeCommand(id, command, { stamp: written, caller: by })).toEqual(generated(id, command, written, by));
@@ -59,8 +59,8 @@ describe('hand-written put codec', () => {
     );
   });
 
-  it('decodes puts without a lease, and leaves the others to the generated codec', () => {
-    fc.assert(
+  it('decodes puts without a lease, and leaves the others to the generated codec', async () => {
+    await fc.assert(
       fc.property(proposalId, put, stamp, caller, (id, command, written, by) => {
         expect(readPut(encodePut(id, command))).toEqual({ id, command, caller: 0 });
         expect(readPut(encodePut(id, command, undefined, by))).toEqual({ id, command, caller: by });
@@ -73,9 +73,9 @@ describe('hand-written put codec', () => {
     );
   });
 
-  it('decodes mutated input like the generated codec, or falls back to it', () => {
+  it('decodes mutated input like the generated codec, or falls back to it', async () => {
     const written = fc.tuple(proposalId, put, anyStamp, caller).map((parts) => encodePut(...parts));
-    fc.assert(
+    await fc.assert(
       fc.property(damaged(written), (bytes) => {
         const read = readPut(bytes);
         if (read === undefined) return;

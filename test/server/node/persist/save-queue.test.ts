@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../common/assert.js';
-import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.js';
 import { LIMITS } from '../../../../server/node/limits.js';
 import { type SavedBatch, SaveQueue } from '../../../../server/node/persist/save-queue.js';
@@ -54,7 +53,7 @@ type Call =
 /** A fake store whose calls block until the test makes them succeed or fail. */
 class HeldStore {
   readonly calls: Call[] = [];
-  readonly #held: Deferred<void>[] = [];
+  readonly #held: PromiseWithResolvers<void>[] = [];
 
   /** The two store methods that SaveQueue calls. */
   get port(): Pick<MemberStore, 'save' | 'installSnapshot'> {
@@ -80,7 +79,7 @@ class HeldStore {
 
   #hold(call: Call): Promise<void> {
     this.calls.push(call);
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     this.#held.push(held);
     return held.promise;
   }

@@ -1,6 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../common/assert.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import type { OutgoingSnapshot } from '../../../../server/node/ports.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
@@ -83,7 +82,7 @@ describe('receiving a snapshot', () => {
     const raft = { appendBytesMax: 2000, inflightMessagesMax: 1 };
     const { leader, laggard } = await withLaggard(4, { electionMs: 200, raft });
     const { id } = laggard.node;
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     let snapshots = 0;
     cluster.onChunk = (_from, _to, sequence) => {
       if (sequence === 0) snapshots += 1;
@@ -103,8 +102,8 @@ describe('receiving a snapshot', () => {
     for (let at = 0; ; at += 1) {
       // More data than may be pending in the engine at once.
       const { leader, laggard } = await withLaggard(40_000);
-      const held = createDeferred<void>();
-      const reached = createDeferred<boolean>();
+      const held = Promise.withResolvers<void>();
+      const reached = Promise.withResolvers<boolean>();
       let moment = 0;
       const hold = (): Promise<void> | void => {
         if (moment++ !== at) return;
@@ -133,7 +132,7 @@ describe('receiving a snapshot', () => {
 
   it('accepts a newer snapshot after a slow install has finished', async () => {
     const { leader, laggard } = await withLaggard();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     const first = outcomeOf(sendSnapshotTo(leader, laggard));
     // Block the batch that installs the snapshot.
     cluster.probe(laggard.node.id).beforeWrite = (sync) => (sync ? held.promise : undefined);
@@ -198,7 +197,7 @@ describe('receiving a snapshot', () => {
 
   it('fails if the member stops during the install', async () => {
     const { leader, laggard } = await withLaggard();
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     cluster.probe(laggard.node.id).beforeWrite = (sync) => (sync ? held.promise : undefined);
     const work = outcomeOf(sendSnapshotTo(leader, laggard));
     await cluster.clock.settle();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
 import { QuorateError as Refusal } from '../../../../server/lib/quorate-error.js';
@@ -271,8 +271,8 @@ describe('the queue of pending proposals under random operations', () => {
     fc.record({ op: fc.constantFrom('depose' as const, 'snapshot' as const, 'time' as const) }),
   );
 
-  it('completes each proposal exactly once and leaks nothing', () => {
-    fc.assert(
+  it('completes each proposal exactly once and leaks nothing', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const proposals = new Proposals();
         const all: { readonly proposal: Proposal; readonly waiter: Waiter }[] = [];

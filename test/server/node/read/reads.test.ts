@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { LIMITS } from '../../../../server/node/limits.js';
@@ -263,13 +263,13 @@ describe('linearizable reads', () => {
     add();
   });
 
-  it('complete exactly once under random operations', () => {
+  it('complete exactly once under random operations', async () => {
     const step = fc.oneof(
       fc.record({ op: fc.constant('add' as const), deadline: fc.nat(40), revision: fc.option(fc.nat(3000)) }),
       fc.record({ op: fc.constantFrom('ask' as const, 'tick' as const, 'lose' as const, 'lead' as const) }),
       fc.record({ op: fc.constantFrom('confirm' as const, 'drop' as const, 'release' as const), back: fc.nat(3) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const { points, reads, add } = build();
         const waiters: Waiter[] = [];

@@ -78,7 +78,7 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
       'does not crash a server that is rejecting the connection (content type %s)',
       async (type) => {
         const server = createServer((socket) => {
-          socket.once('data', (bytes) => {
+          socket.once('data', (bytes: Buffer) => {
             socket.pause();
             socket.unshift(bytes);
             rejectConnection(socket, bytes, 'not you', systemClock);

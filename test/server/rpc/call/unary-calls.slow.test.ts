@@ -2,7 +2,6 @@ import { Client, credentials, Metadata, Server, ServerCredentials } from '@grpc/
 import { KVDefinition, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
 import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
@@ -57,7 +56,7 @@ function call(request: Buffer): Promise<Buffer> {
 
 describe('memory accounting of a unary call', () => {
   it("counts the request's bytes against the memory limit until the response is sent", async () => {
-    const pending = createDeferred<Buffer>();
+    const pending = Promise.withResolvers<Buffer>();
     handler = () => pending.promise;
     const key = Buffer.concat([Buffer.from([0x0a, 0x64]), Buffer.alloc(100, 0x6b)]);
     const called = call(key);
@@ -99,7 +98,7 @@ describe('memory accounting of a unary call', () => {
   });
 
   it('keeps memory reserved until the response is built, even if the client disconnects', async () => {
-    const pending = createDeferred<Buffer>();
+    const pending = Promise.withResolvers<Buffer>();
     handler = (context) => {
       context.reserve(1_000_000);
       return pending.promise;
@@ -134,7 +133,7 @@ const abandonable = {
 
 it('shutdown waits until a large unary response has been sent', async () => {
   const closed: (() => void)[] = [];
-  const responded = createDeferred<Buffer>();
+  const responded = Promise.withResolvers<Buffer>();
   handler = () => Promise.resolve(Buffer.alloc(1024 * 1024));
   serveRange({
     request: Buffer.from([0x0a, 0x01, 0x6b]),

@@ -1,5 +1,5 @@
 import { PutRequest, RangeRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeMessage,
@@ -12,8 +12,8 @@ const int64 = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
 const bytes = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array));
 
 describe('encodeMessage with its reused protobuf writer', () => {
-  it('produces the same bytes as a new writer', () => {
-    fc.assert(
+  it('produces the same bytes as a new writer', async () => {
+    await fc.assert(
       fc.property(bytes, bytes, int64, fc.boolean(), (key, value, lease, prevKv) => {
         const request = PutRequest.fromPartial({ key, value, lease, prevKv });
         const encoded = encodeMessage(PutRequest, request);
@@ -44,8 +44,8 @@ describe('encodeMessage with its reused protobuf writer', () => {
 describe('decodeMessage', () => {
   const types: readonly MessageType<unknown>[] = [PutRequest, RangeRequest, TxnRequest];
 
-  it('returns a message or throws MalformedMessage for arbitrary bytes', () => {
-    fc.assert(
+  it('returns a message or throws MalformedMessage for arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.constantFrom(...types), (input, type) => {
         try {
           decodeMessage(type, input);

@@ -1,5 +1,5 @@
 import { Writable } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
 import { FramingError, MessageSplitter } from '../../../../server/rpc/framing/message-splitter.js';
@@ -35,9 +35,9 @@ describe('MessageSplitter (the parser of length-prefixed gRPC messages)', () => 
     expect(split(inChunksOf(size, wire)).map(({ length }) => length)).toEqual(messages.map(({ length }) => length));
   });
 
-  it('reassembles messages from random chunks without overallocating', () => {
+  it('reassembles messages from random chunks without overallocating', async () => {
     const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 70_000 })));
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (lengths) => {
         let rest = wire;
         const chunks = lengths.map((length) => {

@@ -1,5 +1,5 @@
 import { PutRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { txnRequestShape } from '../../../../server/rpc/kv/kv-request.js';
 import { FLAT, wireFault } from '../../../../server/rpc/framing/wire-check.js';
@@ -13,9 +13,9 @@ function nested(op: Buffer): Buffer {
 }
 
 describe('protobuf wire validation of well-formed messages', () => {
-  it('accepts arbitrary Put and Txn requests', () => {
+  it('accepts arbitrary Put and Txn requests', async () => {
     const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array));
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), (key, value, lease) => {
         const request = PutRequest.fromPartial({ key, value, lease });
         const txn = TxnRequest.fromPartial({

@@ -9,7 +9,6 @@ import {
 import { gzipSync } from 'node:zlib';
 import { PutRequest, PutResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { receiveOverheadBytes } from '../../../../server/rpc/client-services.js';
 import { TestServer } from '../test-server.js';
 import { header } from '../fake-member.js';
@@ -150,7 +149,7 @@ describe('an uncompressed unary gRPC call', () => {
   });
 
   it('leaves the connection usable if it is canceled before its response', async () => {
-    const held = createDeferred<void>();
+    const held = Promise.withResolvers<void>();
     fixture.member.hold = held.promise;
     const stream = open();
     stream.end(framed(message));

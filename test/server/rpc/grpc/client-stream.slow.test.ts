@@ -182,7 +182,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
 
   it('accepts a grpc-message with invalid percent-encoding', async () => {
     const server = createServer();
-    server.on('stream', (stream) => {
+    server.on('stream', (stream: ServerHttp2Stream) => {
       stream.respond({ ':status': 200, 'grpc-status': 9, 'grpc-message': '100% wrong' }, { endStream: true });
     });
     const caller = new Caller(await portOf(server));
@@ -277,7 +277,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
 
   it('stays open while the server acknowledges PINGs', async () => {
     const server = createServer();
-    server.on('stream', (stream) => stream.respond({ ':status': 200 }));
+    server.on('stream', (stream: ServerHttp2Stream) => stream.respond({ ':status': 200 }));
     let pings = 0;
     server.on('session', (session) => session.on('ping', () => void (pings += 1)));
     const caller = new Caller(await portOf(server), 20);

@@ -115,7 +115,7 @@ it(`the gRPC server leaks no memory and keeps serving after ${SEEDS} connections
     let received = 0;
     near.on('data', (bytes: Buffer) => (received += bytes.length));
     const bytes = corrupted(random);
-    for (let at = 0; at < bytes.length && near.writable; ) {
+    for (let at = 0; at < bytes.length && near.writable;) {
       const length = 1 + random.below(random.below(4) === 0 ? 20 : 30_000);
       near.write(bytes.subarray(at, at + length));
       at += length;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type Frame, FRAME_BYTES_MAX, FRAME_HEAD_BYTES, FrameSplitter } from '../../../../server/rpc/http2/frames.js';
 import { frame, NOTHING } from './loopback.js';
@@ -6,10 +6,11 @@ import { frame, NOTHING } from './loopback.js';
 const payloadBytes = fc.oneof(fc.nat(30), fc.nat(FRAME_BYTES_MAX), fc.constant(FRAME_BYTES_MAX));
 const chunkBytes = fc.oneof(fc.nat(20), fc.nat(70_000), fc.constant(FRAME_HEAD_BYTES + FRAME_BYTES_MAX));
 
-it('FrameSplitter delivers each HTTP/2 frame once and in order, for any chunking and pauses', () => {
+it('FrameSplitter delivers each HTTP/2 frame once and in order, for any chunking and pauses', async () => {
+  const endless = <T>(item: fc.Arbitrary<T>) => fc.iterator(item, { minLength: Infinity });
   const sizes = fc.array(payloadBytes, { maxLength: 12 });
-  fc.assert(
-    fc.property(sizes, fc.infiniteStream(chunkBytes), fc.infiniteStream(fc.boolean()), (lengths, cuts, answers) => {
+  await fc.assert(
+    fc.property(sizes, endless(chunkBytes), endless(fc.boolean()), (lengths, cuts, answers) => {
       const wire = Buffer.concat(lengths.map((length, at) => frame('data', at + 1, Buffer.alloc(length, at + 1))));
       const splitter = new FrameSplitter();
       const received: Buffer[] = [];

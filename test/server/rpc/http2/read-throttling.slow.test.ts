@@ -35,7 +35,7 @@ it.each([
   };
   const accept: ConnectionOptions['accept'] = (stream) => {
     if (stream.id === 1) setImmediate(otherWork);
-    for (const end = performance.now() + 0.5; performance.now() < end; );
+    for (const end = performance.now() + 0.5; performance.now() < end;);
     stream.respond(okHeaders, true);
     isServed = stream.id === 2 * REQUESTS - 1;
     return undefined;

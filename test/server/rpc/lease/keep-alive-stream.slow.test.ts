@@ -1,7 +1,6 @@
 /** How a keepalive stream orders and batches its responses. lease-service.slow.test.ts tests it over a real connection. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { expect, it } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { KeepAliveStream } from '../../../../server/rpc/lease/keep-alive-stream.js';
@@ -48,7 +47,7 @@ function start(onKeepAlive: FakeLeases['onKeepAlive']): FakeCall {
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 it('LeaseKeepAlive batches its responses into one write, in request order', async () => {
-  const [first, second] = [createDeferred<bigint>(), createDeferred<bigint>()];
+  const [first, second] = [Promise.withResolvers<bigint>(), Promise.withResolvers<bigint>()];
   const call = start((id) => (id <= 3n ? first : second).promise);
   for (let id = 1n; id <= 5n; id += 1n) call.renew(id);
   second.resolve(60n);
@@ -60,7 +59,7 @@ it('LeaseKeepAlive batches its responses into one write, in request order', asyn
 });
 
 it('LeaseKeepAlive sends the responses to earlier renewals before it reports a failed renewal', async () => {
-  const held = createDeferred<void>();
+  const held = Promise.withResolvers<void>();
   const call = start(async (id) => {
     await held.promise;
     if (id === 3n) throw new QuorateError('NO_LEADER');

@@ -2,7 +2,6 @@
 import { type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { LeaseDefinition, LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { renewalsPerStreamMax } from '../../../../server/rpc/lease/keep-alive-stream.js';
@@ -120,7 +119,7 @@ class KeepAliveClient {
 
 describe('a LeaseKeepAlive stream', () => {
   it('responds in request order, and ends with OK after a half-close', async () => {
-    const held = createDeferred<bigint>();
+    const held = Promise.withResolvers<bigint>();
     fixture.leases.onKeepAlive = (id) => (id === 1n ? held.promise : Promise.resolve(id * 10n));
     const renewals = new KeepAliveClient();
     for (const id of [1n, -2n, 0n, INT64_MAX / 10n]) renewals.renew(id);
@@ -155,7 +154,7 @@ describe('a LeaseKeepAlive stream', () => {
   });
 
   it(`stops reading at ${renewalsPerStreamMax} pending renewals`, async () => {
-    const held = createDeferred<bigint>();
+    const held = Promise.withResolvers<bigint>();
     fixture.leases.onKeepAlive = () => held.promise;
     const renewals = new KeepAliveClient();
     const count = renewalsPerStreamMax * 5;
@@ -201,7 +200,7 @@ describe('a LeaseKeepAlive stream', () => {
   });
 
   it('can be canceled while a renewal is pending', async () => {
-    const held = createDeferred<bigint>();
+    const held = Promise.withResolvers<bigint>();
     fixture.leases.onKeepAlive = () => held.promise;
     const renewals = new KeepAliveClient();
     renewals.renew(1n);

@@ -1,6 +1,6 @@
 /** The hand-written keepalive codec agrees with the generated code. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Header } from '../../../../server/member/member.js';
 import { decodeMessage, encodeMessage, MalformedMessage } from '../../../../server/rpc/framing/codec.js';
@@ -13,8 +13,8 @@ const int64 = fc.oneof(
 );
 const ids = { clusterId: 2n ** 64n - 1n, memberId: 7n };
 
-it('the hand-written LeaseKeepAlive decoder reads the lease ID despite unknown or repeated fields', () => {
-  fc.assert(
+it('the hand-written LeaseKeepAlive decoder reads the lease ID despite unknown or repeated fields', async () => {
+  await fc.assert(
     fc.property(int64, (ID) => {
       const bytes = encodeMessage(LeaseKeepAliveRequest, { ID });
       expect(decodeRenewal(bytes).ID).toBe(ID);
@@ -25,7 +25,7 @@ it('the hand-written LeaseKeepAlive decoder reads the lease ID despite unknown o
   );
 });
 
-it('the hand-written LeaseKeepAlive decoder matches the generated protobuf decoder on arbitrary bytes', () => {
+it('the hand-written LeaseKeepAlive decoder matches the generated protobuf decoder on arbitrary bytes', async () => {
   const outcome = (decode: () => bigint): unknown => {
     try {
       return decode();
@@ -35,7 +35,7 @@ it('the hand-written LeaseKeepAlive decoder matches the generated protobuf decod
   };
   const bytes = fc.uint8Array({ maxLength: 14 }).map((array) => Buffer.from(array));
   const named = bytes.map((rest) => Buffer.concat([Buffer.from([0x08]), rest]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(bytes, named), (message) => {
       expect(outcome(() => decodeRenewal(message).ID)).toEqual(
         outcome(() => decodeMessage(LeaseKeepAliveRequest, message).ID),
@@ -45,7 +45,7 @@ it('the hand-written LeaseKeepAlive decoder matches the generated protobuf decod
   );
 });
 
-it('the hand-written LeaseKeepAlive encoder matches the generated one across changes of revision and term', () => {
+it('the hand-written LeaseKeepAlive encoder matches the generated one across changes of revision and term', async () => {
   const header: fc.Arbitrary<Header> = fc.record({
     clusterId: fc.constant(ids.clusterId),
     memberId: fc.constant(ids.memberId),
@@ -53,7 +53,7 @@ it('the hand-written LeaseKeepAlive encoder matches the generated one across cha
     raftTerm: fc.constantFrom(1, 2),
   });
   const response = fc.record({ header, id: int64, ttl: int64 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(response), (answers) => {
       const encoder = new RenewalEncoder();
       const encoded = answers.map((each) => encoder.encode(each));

@@ -1,7 +1,7 @@
 /** The hand-written codec for append frames agrees with the generated code, for any input. */
 import { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
 import { Entry as WireEntry, EntryKind } from '@quorate/proto/quorate/internal/raft.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { messageFromWire } from '../../../../server/node/codec/message-codec.js';
 import type { AppendRequest, Entry, Message } from '../../../../server/raft/types.js';
@@ -47,8 +47,8 @@ function readByGenerated(bytes: Buffer): readonly (Message | undefined)[] {
 }
 
 describe('the fast codec for Raft append messages', () => {
-  it('produces the same bytes as the generated encoder', () => {
-    fc.assert(
+  it('produces the same bytes as the generated encoder', async () => {
+    await fc.assert(
       fc.property(fc.oneof(append, commonAppend), (sent) => {
         expect(encodeAppendFrame(sent).equals(generated(sent))).toBe(true);
       }),
@@ -78,21 +78,21 @@ describe('the fast codec for Raft append messages', () => {
     expect(encodeAppendFrame(sent).equals(generated(sent))).toBe(true);
   });
 
-  it('round-trips every message, and decodes normal entries without the generated code', () => {
-    fc.assert(
+  it('round-trips every message, and decodes normal entries without the generated code', async () => {
+    await fc.assert(
       fc.property(append, (sent) => {
         expect(messagesFrom(encodeAppendFrame(sent))).toEqual([{ kind: 'raft', message: sent }]);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(commonAppend, (sent) => {
         expect(readAppendFrame(encodeAppendFrame(sent))).toEqual(sent);
       }),
     );
   });
 
-  it('matches the generated decoder on corrupt input, or falls back to it', () => {
-    fc.assert(
+  it('matches the generated decoder on corrupt input, or falls back to it', async () => {
+    await fc.assert(
       fc.property(damaged(fc.oneof(append, commonAppend).map(encodeAppendFrame)), (bytes) => {
         const read = readAppendFrame(bytes);
         if (read !== undefined) expect(readByGenerated(bytes)).toEqual([read]);

@@ -1,5 +1,5 @@
 /** Peer messages survive encoding and decoding unchanged. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { PeerFrame, StateCheckPurpose } from '@quorate/proto/quorate/internal/peer.js';
 import type { ForwardRefusal, PeerMessage } from '../../../../server/node/ports.js';
@@ -36,9 +36,9 @@ it('a client report round-trips', () => {
 });
 
 describe('peer encoding of Raft messages', () => {
-  it('round-trips in order, with a separate frame for each message that carries log entries', () => {
+  it('round-trips in order, with a separate frame for each message that carries log entries', async () => {
     const raft = message.map((sent): PeerMessage => ({ kind: 'raft', message: sent }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(raft, questions), { maxLength: 8 }), (sent) => {
         const frames = encodeFrames(sent);
         expect(frames.flatMap(messagesFrom)).toEqual(sent);
@@ -72,8 +72,8 @@ describe('peer encoding of forwarded proposals', () => {
     refused: fc.array(refused),
   });
 
-  it('round-trips, and uses a separate frame type for proposals that need a feature level', () => {
-    fc.assert(
+  it('round-trips, and uses a separate frame type for proposals that need a feature level', async () => {
+    await fc.assert(
       fc.property(fc.oneof(forward, result), (sent) => {
         const [frame = Buffer.alloc(0)] = encodeFrames([sent]);
         expect(messagesFrom(frame)).toEqual([sent]);
@@ -92,8 +92,8 @@ describe('peer encoding of the messages that compare state hashes', () => {
     sum: fc.record({ origin: safe, sum: fc.nat(2 ** 32 - 1) }),
   });
 
-  it('round-trips, and assigns them to the stream for control messages', () => {
-    fc.assert(
+  it('round-trips, and assigns them to the stream for control messages', async () => {
+    await fc.assert(
       fc.property(check, (sent) => {
         expect(encodeFrames([sent]).flatMap(messagesFrom)).toEqual([sent]);
         expect(channelOf(sent)).toBe('control');
@@ -113,8 +113,8 @@ describe('peer encoding of the messages that compare state hashes', () => {
 });
 
 describe('peer encoding of lease messages', () => {
-  it('round-trips in order, and assigns them to the stream for control messages', () => {
-    fc.assert(
+  it('round-trips in order, and assigns them to the stream for control messages', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(questions, answers), { maxLength: 4 }), (messages) => {
         const arrived = encodeFrames(messages).flatMap(messagesFrom);
         expect(arrived).toEqual(messages);

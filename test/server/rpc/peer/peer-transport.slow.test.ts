@@ -147,7 +147,7 @@ describe('GrpcPeerTransport', () => {
         turns.push(turn);
         if (turns.length > 1) return;
         for (let more = 0; more < 1_000; more += 1) void nextSlice().then(() => (turn += 1));
-        for (const end = performance.now() + 20; performance.now() < end; );
+        for (const end = performance.now() + 20; performance.now() < end;);
       },
     });
     one.transport.update(new Map([[3n, [busy.url]]]), new Set());

@@ -1,7 +1,7 @@
 /** The hand-written reply encoder produces the same bytes as the generated code. */
 import { RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { type Replies, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { putToWire, rangeToWire } from '../../../../server/rpc/kv/kv-response.js';
 import { isPlainRange } from '../../../../server/rpc/session/plain-response.js';
@@ -43,8 +43,8 @@ function generated(value: Replies): Buffer {
   return Buffer.from(ServerFrame.encode({ frame: { $case: 'replies', value } }).finish());
 }
 
-test('the fast encoder for session replies matches the generated encoder for batches', () => {
-  fc.assert(
+test('the fast encoder for session replies matches the generated encoder for batches', async () => {
+  await fc.assert(
     fc.property(fc.array(reply, { maxLength: 5 }), number, number, (replies, timeMs, leadMs) => {
       const expected = generated({
         replies: replies.map(({ wire }) => wire),
@@ -57,8 +57,8 @@ test('the fast encoder for session replies matches the generated encoder for bat
   );
 });
 
-test('the encoder for a single large session reply matches the generated encoder', () => {
-  fc.assert(
+test('the encoder for a single large session reply matches the generated encoder', async () => {
+  await fc.assert(
     fc.property(number, range, number, number, (of, answer, timeMs, leadMs) => {
       const value = rangeToWire(answer);
       const reply = { number: BigInt(of), reply: { $case: 'range', value } as const };

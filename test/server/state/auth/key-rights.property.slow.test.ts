@@ -1,5 +1,5 @@
 /** Compares the merged permission ranges of KeyRights with a brute-force check of every key. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Permission, Right } from '../../../../server/state/model/auth-records.js';
 import { KeyRights } from '../../../../server/state/auth/key-rights.js';
@@ -24,8 +24,8 @@ function names({ key: from, rangeEnd }: KeyRange, one: string): boolean {
   return one >= from && (rangeEnd === '\0' || one < rangeEnd);
 }
 
-it('the key permission check allows exactly the union of the permitted ranges', () => {
-  fc.assert(
+it('the key permission check allows exactly the union of the permitted ranges', async () => {
+  await fc.assert(
     fc.property(fc.array(permission, { maxLength: 5 }), range, (permissions, requested) => {
       const rights = new KeyRights(false, permissions);
       const allows = (right: Right, one: string): boolean =>

@@ -59,7 +59,7 @@ describe('MVCC compaction', () => {
     store.compact(store.revision);
     const removed: number[] = [];
     const lengths: number[] = [];
-    for (let done = false; !done; ) {
+    for (let done = false; !done;) {
       const slice = compaction.step(8);
       done = slice.done;
       lengths.push(slice.writes.length);
@@ -77,7 +77,7 @@ describe('MVCC compaction', () => {
     const oldVersions = (): number =>
       ['hot', 'z'].reduce((sum, key) => sum + (store.keys.get(key)?.versions ?? 1) - 1, 0);
     const states = [[oldVersions(), store.keys.size]];
-    for (let done = false; !done; ) {
+    for (let done = false; !done;) {
       done = compaction.step(100).done;
       states.push([oldVersions(), store.keys.size]);
     }

@@ -1,5 +1,5 @@
 /** Tests that records round-trip, and that keys sort in numeric order. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as codec from '../../../../server/storage/codec/codec.js';
 import { decodeGrant, encodeGrant } from '../../../../server/storage/codec/grant-codec.js';
@@ -19,12 +19,12 @@ const member = fc.record({
   clientUrls: fc.array(fc.webUrl()),
 });
 
-function readsBack<T>(
+async function readsBack<T>(
   arbitrary: fc.Arbitrary<T>,
   encode: (value: T) => Uint8Array,
   decode: (bytes: Buffer) => T,
-): void {
-  fc.assert(
+): Promise<void> {
+  await fc.assert(
     fc.property(arbitrary, (value) => {
       expect(decode(Buffer.from(encode(value)))).toEqual(value);
     }),
@@ -33,36 +33,36 @@ function readsBack<T>(
 }
 
 describe('the storage codec', () => {
-  test('round-trips Raft hard states', () => {
+  test('round-trips Raft hard states', async () => {
     const hardState = fc.record({ term: number, vote: fc.oneof(fc.constant(0n), id), commit: number });
-    readsBack(hardState, codec.encodeHardState, codec.decodeHardState);
+    await readsBack(hardState, codec.encodeHardState, codec.decodeHardState);
   });
-  test('round-trips applied index records', () => {
+  test('round-trips applied index records', async () => {
     const point = fc.record({ index: number, term: number, conf, revision: number, level: fc.nat() });
-    readsBack(point, codec.encodeApplied, codec.decodeApplied);
+    await readsBack(point, codec.encodeApplied, codec.decodeApplied);
   });
   test('round-trips members', () => readsBack(member, codec.encodeMember, codec.decodeMember));
-  test('round-trips the record that identifies which stored copy of the state is active', () => {
+  test('round-trips the record that identifies which stored copy of the state is active', async () => {
     const active = fc.record({ generation: fc.nat(0xffff_fff0), logStart: snapshotMeta });
-    readsBack(active, codec.encodeActive, codec.decodeActive);
+    await readsBack(active, codec.encodeActive, codec.decodeActive);
   });
   test('round-trips numbers', () => readsBack(number, codec.encodeNumber, codec.decodeNumber));
-  test('round-trips snapshot headers and trailers', () => {
+  test('round-trips snapshot headers and trailers', async () => {
     const header = fc.record({ formatVersion: fc.nat(), clusterId: id, meta: snapshotMeta, revision: number });
-    readsBack(header, codec.encodeSnapshotHeader, codec.decodeSnapshotHeader);
+    await readsBack(header, codec.encodeSnapshotHeader, codec.decodeSnapshotHeader);
     const trailer = fc.record({ records: number, bytes: number, crc: fc.nat(0xffff_ffff) });
-    readsBack(trailer, codec.encodeSnapshotTrailer, codec.decodeSnapshotTrailer);
+    await readsBack(trailer, codec.encodeSnapshotTrailer, codec.decodeSnapshotTrailer);
   });
   test('round-trips the holders and waiters of renewed and expiring locks', () =>
     readsBack(fc.oneof(grantEntry, expiringEntry), encodeGrant, decodeGrant));
-  test('round-trips leases', () => {
+  test('round-trips leases', async () => {
     const lease = fc.record({
       id: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
       ttlMs: number,
       remainingMs: number,
       grantedIndex: number,
     });
-    readsBack(lease, codec.encodeLease, codec.decodeLease);
+    await readsBack(lease, codec.encodeLease, codec.decodeLease);
   });
 });
 
@@ -107,8 +107,8 @@ describe('checksummed storage records', () => {
 describe('storage keys', () => {
   const generation = fc.nat(0xffff_fff0);
 
-  test('of Raft log entries sort by generation (which each installed snapshot increases), then by index', () => {
-    fc.assert(
+  test('of Raft log entries sort by generation (which each installed snapshot increases), then by index', async () => {
+    await fc.assert(
       fc.property(generation, number, generation, number, (g1, i1, g2, i2) => {
         const [a, b] = [keys.logKey(g1, i1), keys.logKey(g2, i2)];
         expect(Math.sign(a.compare(b))).toBe(Math.sign(g1 - g2 || i1 - i2));
@@ -120,9 +120,9 @@ describe('storage keys', () => {
     );
   });
 
-  test('of revisions round-trip and sort by main revision and sub-revision', () => {
+  test('of revisions round-trip and sort by main revision and sub-revision', async () => {
     const revision = fc.record({ main: number, sub: fc.nat(0xffff_ffff) });
-    fc.assert(
+    await fc.assert(
       fc.property(revision, revision, (a, b) => {
         const order = keys.revisionSubkey(a).compare(keys.revisionSubkey(b));
         expect(order).toBe(Math.sign(a.main - b.main || a.sub - b.sub));

@@ -1,6 +1,6 @@
 /** Tests that the hand-written log entry codec matches the generated protobuf code, on valid and invalid input. */
 import * as wire from '@quorate/proto/quorate/internal/raft.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { WireReader } from '../../../../server/lib/wire-reader.js';
 import { WireWriter } from '../../../../server/lib/wire-writer.js';
@@ -40,8 +40,8 @@ function generated(written: Entry): Buffer {
 }
 
 describe('hand-written log entry codec', () => {
-  it('encodes the same bytes as the generated protobuf codec, in the predicted size', () => {
-    fc.assert(
+  it('encodes the same bytes as the generated protobuf codec, in the predicted size', async () => {
+    await fc.assert(
       fc.property(entry, (written) => {
         const bytes = encode(written);
         expect(bytes).toEqual(generated(written));
@@ -52,8 +52,8 @@ describe('hand-written log entry codec', () => {
     );
   });
 
-  it('round-trips any entry', () => {
-    fc.assert(
+  it('round-trips any entry', async () => {
+    await fc.assert(
       fc.property(entry, (written) => {
         expect(decodeEntry(encode(written))).toEqual(written);
       }),
@@ -65,8 +65,8 @@ describe('hand-written log entry codec', () => {
     expect(readEntry(new WireReader(bytes), bytes.length)).toEqual(decodeEntry(bytes));
   });
 
-  it('decodes mutated input like the generated codec, or falls back to it', () => {
-    fc.assert(
+  it('decodes mutated input like the generated codec, or falls back to it', async () => {
+    await fc.assert(
       fc.property(damaged(entry.map(encode)), (bytes) => {
         const read = readEntry(new WireReader(bytes), bytes.length);
         if (read === undefined) return;

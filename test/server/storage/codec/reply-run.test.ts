@@ -1,5 +1,5 @@
 /** Tests that run-length encoded replies are restored individually, for any batching and any acknowledgments. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { SessionOutcome, StateWrite } from '../../../../server/state/model/result.js';
 import { SessionTable } from '../../../../server/state/session/session-table.js';
@@ -58,7 +58,7 @@ function contents(table: SessionTable) {
 
 test('sessions and their cached replies are restored from disk for any batching of writes', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 120 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 120 }), async (steps) => {
       const { table, records } = await saved(steps);
       const restored = new SessionTable();
       for (const record of records) restored.restore(record);

@@ -1,6 +1,6 @@
 /** Tests that the hand-written revision codec matches the generated protobuf code. */
 import { DeleteCause as CauseCode, StoredKeyValue } from '@quorate/proto/quorate/internal/storage.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { WireWriter } from '../../../../server/lib/wire-writer.js';
 import type { DeleteCause, PutRevision } from '../../../../server/state/model/result.js';
@@ -60,8 +60,8 @@ function generated(written: PutRevision): Buffer {
 }
 
 describe('hand-written revision codec', () => {
-  it('encodes the same bytes as the generated protobuf codec, within the predicted size', () => {
-    fc.assert(
+  it('encodes the same bytes as the generated protobuf codec, within the predicted size', async () => {
+    await fc.assert(
       fc.property(write, (written) => {
         expect(encode(written)).toEqual(generated(written));
       }),
@@ -69,8 +69,8 @@ describe('hand-written revision codec', () => {
     );
   });
 
-  it('round-trips puts, and the key, revision and cause of tombstones', () => {
-    fc.assert(
+  it('round-trips puts, and the key, revision and cause of tombstones', async () => {
+    await fc.assert(
       fc.property(write, (written) => {
         const { tombstone: isGone, cause } = written;
         const stored = { tombstone: isGone, kv: kept(written), ...(cause !== undefined && { cause }) };

@@ -1,5 +1,5 @@
 /** Tests that session records round-trip, so that a retried write gets the same reply after a restart. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { ErrorCode } from '../../../../server/lib/quorate-error.js';
 import type { SessionResult, KeyValue, SessionReply, TxnOpResult } from '../../../../server/state/model/result.js';
@@ -65,12 +65,12 @@ const reply: fc.Arbitrary<SessionReply> = fc.record({
   ),
 });
 
-function readsBack<T>(
+async function readsBack<T>(
   arbitrary: fc.Arbitrary<T>,
   encode: (value: T) => Uint8Array,
   decode: (bytes: Buffer) => T,
-): void {
-  fc.assert(
+): Promise<void> {
+  await fc.assert(
     fc.property(arbitrary, (value) => {
       expect(decode(Buffer.from(encode(value)))).toEqual(value);
     }),
@@ -80,14 +80,14 @@ function readsBack<T>(
 
 describe('the session codec', () => {
   test('round-trips cached replies', () => readsBack(reply, codec.encodeReply, codec.decodeReply));
-  test('round-trips sessions', () => {
+  test('round-trips sessions', async () => {
     const numbers = { id: number, ttlMs: number, settled: number, applied: number, contactMs: number, user: number };
     const session = fc.record({ ...numbers, clientName: fc.string({ unit: 'grapheme' }) });
-    readsBack(session, codec.encodeSession, codec.decodeSession);
+    await readsBack(session, codec.encodeSession, codec.decodeSession);
   });
-  test('round-trips the replicated clock that expires sessions', () => {
+  test('round-trips the replicated clock that expires sessions', async () => {
     const clock = fc.record({ timeMs: number, lastId: number });
-    readsBack(clock, codec.encodeSessionClock, codec.decodeSessionClock);
+    await readsBack(clock, codec.encodeSessionClock, codec.decodeSessionClock);
   });
 });
 
@@ -107,8 +107,8 @@ test('the record of consecutive put replies keeps its released encoding', () => 
   expect(codec.decodeReply(bytes)).toEqual(stored);
 });
 
-test('isPlain accepts only a successful put without a previous value', () => {
-  fc.assert(
+test('isPlain accepts only a successful put without a previous value', async () => {
+  await fc.assert(
     fc.property(reply, (stored) => {
       expect(codec.isPlain(stored)).toBe(
         stored.outcome.ok && stored.outcome.result.kind === 'put' && !stored.outcome.result.prevKv,

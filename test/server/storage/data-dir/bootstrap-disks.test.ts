@@ -1,5 +1,5 @@
 /** Tests that a new cluster's first revision exceeds those of older clusters, and stays valid with any clock. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TOKENS_PER_GRANT_MAX } from '../../../../server/state/grant/grant-limits.js';
 import {
@@ -37,9 +37,9 @@ describe('the initial revision and fencing token of a new cluster', () => {
     expect(firstNumberOf(madeAt(ms))).toBe(1);
   });
 
-  it('is monotonic and far below the safe integer limit for any clock value', () => {
+  it('is monotonic and far below the safe integer limit for any clock value', async () => {
     const clock = fc.integer({ min: -8.64e15, max: 8.64e15 });
-    fc.assert(
+    await fc.assert(
       fc.property(clock, clock, (one, other) => {
         const [first, later] = [Math.min(one, other), Math.max(one, other)].map((ms) => firstNumberOf(madeAt(ms)));
         expect(first).toBeGreaterThanOrEqual(1);

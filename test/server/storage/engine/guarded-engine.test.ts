@@ -2,7 +2,6 @@
  * Tests that GuardedEngine never closes a binding with calls in flight, calls it only while open, and maps its errors.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import type { EngineBinding } from '../../../../server/storage/engine/engine-binding.js';
 import { EngineError, type KeyRange } from '../../../../server/storage/engine/engine.js';
 import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.js';
@@ -16,7 +15,7 @@ const KEY = Buffer.from('k');
 class StagedBinding implements EngineBinding {
   readonly name = 'memory';
   readonly calls: string[] = [];
-  readonly #pending = new Map<string, Deferred<unknown>>();
+  readonly #pending = new Map<string, PromiseWithResolvers<unknown>>();
 
   async open(): Promise<void> {
     this.calls.push('open');
@@ -70,7 +69,7 @@ class StagedBinding implements EngineBinding {
 
   async #stage(call: string): Promise<void> {
     this.calls.push(call);
-    const done = createDeferred<unknown>();
+    const done = Promise.withResolvers<unknown>();
     this.#pending.set(call, done);
     await done.promise;
     this.calls.push(`${call} ended`);

@@ -1,6 +1,5 @@
 /** Tests that the simulated disk loses only the data that a real disk may lose. */
 import { describe, expect, test } from 'vitest';
-import { createDeferred } from '../../../../common/deferred.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
@@ -49,8 +48,8 @@ describe('a simulated power failure of MemoryDisk', () => {
   });
 
   test('during fsync may keep or lose the batch, and the promise of the write stays pending', async () => {
-    const syncing = createDeferred<void>();
-    const release = createDeferred<void>();
+    const syncing = Promise.withResolvers<void>();
+    const release = Promise.withResolvers<void>();
     const hooks = {
       beforeSync: (): Promise<void> => {
         syncing.resolve();
@@ -72,7 +71,7 @@ describe('a simulated power failure of MemoryDisk', () => {
   });
 
   test('loses a write that has not reached the disk', async () => {
-    const writing = createDeferred<void>();
+    const writing = Promise.withResolvers<void>();
     const hooks = {
       beforeWrite: (): Promise<void> => {
         writing.resolve();

@@ -1,12 +1,11 @@
 import { expect, it } from 'vitest';
-import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { WritePipeline } from '../../../../server/storage/engine/write-pipeline.js';
 
-function staged(): { readonly writes: WritePipeline; readonly begun: Deferred<void>[] } {
-  const begun: Deferred<void>[] = [];
+function staged(): { readonly writes: WritePipeline; readonly begun: PromiseWithResolvers<void>[] } {
+  const begun: PromiseWithResolvers<void>[] = [];
   const write = (): Promise<void> => {
-    const done = createDeferred<void>();
+    const done = Promise.withResolvers<void>();
     begun.push(done);
     return done.promise;
   };

@@ -1,6 +1,5 @@
 /** Tests the write queue: one write in flight, group commit, and no batch durable without the earlier ones. */
 import { describe, expect, test } from 'vitest';
-import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { EngineError, engineLimits, type EngineOp } from '../../../../server/storage/engine/engine.js';
 import { WriteQueue } from '../../../../server/storage/engine/write-queue.js';
 import { failureOf } from '../member-kit.js';
@@ -9,14 +8,14 @@ interface Write {
   /** The key names of each batch. */
   readonly batches: readonly string[];
   readonly sync: boolean;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 /** Returns a queue whose writes stay pending until the test settles them. */
 function stagedQueue(): { queue: WriteQueue; writes: Write[]; started: (count: number) => Promise<Write> } {
   const writes: Write[] = [];
   const queue = new WriteQueue((batches, sync) => {
-    const done = createDeferred<void>();
+    const done = Promise.withResolvers<void>();
     writes.push({ batches: batches.map(namesOf), sync, done });
     return done.promise;
   });

@@ -1,5 +1,5 @@
 /** Tests that a snapshot is transferred intact or rejected, and that it is installed atomically. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NAME_LENGTH_MAX } from '../../../../server/state/auth/auth-limits.js';
 import { MemoryIdentityFile } from '../../../../server/storage/data-dir/identity.js';
@@ -384,7 +384,7 @@ describe('snapshot stream validation', () => {
     const chunks = await threeChunks();
     const corruption = fc.record({ which: fc.nat(2), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
     await fc.assert(
-      fc.asyncProperty(corruption, async ({ which, at, bit, isCut }) => {
+      fc.property(corruption, async ({ which, at, bit, isCut }) => {
         const corrupted = chunks.map((chunk, i) => (i === which ? corruptChunk(chunk, at, bit, isCut) : chunk));
         expect(await failureOf(receive(corrupted))).toMatchObject({ name: 'SnapshotError' });
       }),

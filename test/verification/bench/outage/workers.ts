@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import type { Client, Partition, Queue, WorkerOptions } from '@quorate/client';
 import { z } from 'zod';
-import { createDeferred } from '../../../../common/deferred.js';
 import { settleTimeoutMs, until } from '../../../harness/cluster.js';
 
 const WORKERS = 4;
@@ -28,7 +27,11 @@ interface Ownership {
 
 export class Workers {
   readonly #clients: Client[] = [];
-  readonly #ends = { early: createDeferred<void>(), late: createDeferred<void>(), spanning: createDeferred<void>() };
+  readonly #ends = {
+    early: Promise.withResolvers<void>(),
+    late: Promise.withResolvers<void>(),
+    spanning: Promise.withResolvers<void>(),
+  };
   readonly #started = new Set<string>();
   readonly #repeated = new Map<string, JobKind>();
   readonly #failures: unknown[] = [];

@@ -1,4 +1,4 @@
-/** Installs and loads the other queue libraries. They are no dependencies of the checkout, because some need Node.js 22. */
+/** Installs and loads the other queue libraries. They are no dependencies of the checkout, because only this benchmark uses them. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,8 +1,5 @@
 /** The `queue` benchmark: Quorate's queue beside job queues on Redis and PostgreSQL. All servers sync each write. */
-import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { startDatabase } from '../../../client/integrations/fence/databases.js';
-import { newestNode } from '../../../harness/etcd.js';
 import { type Spread, spreadOf } from '../../../integration/e2e/figures.js';
 import type { Schedule } from '../compare.js';
 import { startCluster, startRedis } from '../lineup.js';
@@ -25,8 +22,6 @@ const GROUPED_RATIO_MIN = 0.8;
 const WARM_UPS_MIN = 3;
 const DUE_SECONDS_MAX = 10;
 const LONE_JOBS = 200;
-/** pg-boss and Graphile Worker need this release. */
-const NODE_MAJOR_MIN = 22;
 const POSTGRES_ARGS = ['fsync=on', 'synchronous_commit=on', 'max_connections=200', 'jit=off'].flatMap((setting) => [
   '-c',
   setting,
@@ -59,7 +54,6 @@ interface Result extends Row {
 type Cleanups = (() => Promise<void> | void)[];
 
 export async function runQueues(settings: Settings): Promise<void> {
-  if (Number.parseInt(process.versions.node, 10) < NODE_MAJOR_MIN) return rerunOnNewestNode();
   console.log(`Node.js ${process.versions.node}`);
   if (settings.systems.some(isPeer)) {
     await installPeers();
@@ -77,13 +71,6 @@ export async function runQueues(settings: Settings): Promise<void> {
   } finally {
     for (const cleanup of cleanups.toReversed()) await cleanup();
   }
-}
-
-/** Runs the same command again, so that all members and clients use one release. */
-function rerunOnNewestNode(): void {
-  if (!existsSync(newestNode)) throw new Error(`use Node.js ${NODE_MAJOR_MIN}, or run scripts/conda-tool.sh node`);
-  const { status } = spawnSync(newestNode, [...process.execArgv, ...process.argv.slice(1)], { stdio: 'inherit' });
-  process.exitCode = status ?? 1;
 }
 
 function isPeer(system: System): system is Peer {

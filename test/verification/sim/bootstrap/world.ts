@@ -32,12 +32,7 @@ const RESTORES = {
 
 /** A `gone` member never starts. The flags of a member that is "started alone" name no other member. */
 export type Disk =
-  | keyof typeof RESTORES
-  | 'empty'
-  | 'empty and started alone'
-  | 'added again and started alone'
-  | 'intact'
-  | 'gone';
+  keyof typeof RESTORES | 'empty' | 'empty and started alone' | 'added again and started alone' | 'intact' | 'gone';
 
 export interface Setup {
   readonly disks: readonly Disk[];

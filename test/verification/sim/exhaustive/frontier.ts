@@ -31,7 +31,7 @@ export class Frontier {
     this.#chunks = [];
     this.#end = CHUNK;
     for (let chunk = chunks.shift(); chunk !== undefined; chunk = chunks.shift()) {
-      for (let at = 0; ; ) {
+      for (let at = 0; ;) {
         const length = chunk[at] ?? END;
         if (length === END) break;
         this.#length -= 1;

@@ -131,7 +131,11 @@ export class Application {
       callback();
     }, ms);
     this.timers.add(timer);
-    return { cancel: () => void (this.timers.delete(timer) && timer.cancel()) };
+    return {
+      cancel: () => {
+        if (this.timers.delete(timer)) timer.cancel();
+      },
+    };
   }
 
   async #run({ id, form, options: given }: Call, body: (grant: Held) => Promise<void>): Promise<void> {

@@ -78,7 +78,9 @@ export class Tap implements Transport {
       stream.cancel();
     };
     const forward = (action: () => void): void => {
-      const ifIntact = (): void => void (!isBroken && this.#breaks.has(breakStream) && action());
+      const ifIntact = (): void => {
+        if (!isBroken && this.#breaks.has(breakStream)) action();
+      };
       if (this.#held === undefined) ifIntact();
       else this.#held.push(ifIntact);
     };

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { JsonAssertionResult, JsonTestResults } from 'vitest/reporters';
+import type { JsonAssertionResult, JsonTestResults } from 'vitest/node';
 import type { CatchingTest, Mutant } from './mutant.js';
 import { ROOT } from './mutant-copy.js';
 import type { MutantResult } from './run-mutant.js';

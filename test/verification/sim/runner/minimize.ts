@@ -26,11 +26,11 @@ export async function minimize(
   const checker = failed.violation?.checker;
   let best = failed;
   let runs = 0;
-  for (let isSmaller = true; isSmaller && runs < RUNS_MAX; ) {
+  for (let isSmaller = true; isSmaller && runs < RUNS_MAX;) {
     isSmaller = false;
     // Each step starts from the smallest plan found so far.
     for (const step of STEPS) {
-      for (let next = step(best)[0], place = 0; next !== undefined && runs < RUNS_MAX; ) {
+      for (let next = step(best)[0], place = 0; next !== undefined && runs < RUNS_MAX;) {
         const result = await run(next);
         runs += 1;
         if (result.violation?.checker === checker) {

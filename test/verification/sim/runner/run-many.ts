@@ -45,7 +45,7 @@ class WorkerPool {
 
   /** Runs plans in one worker process at a time, replacing it when needed, until no plans are left. */
   async run(): Promise<void> {
-    for (let plan = this.#nextPlan(); plan !== undefined; ) {
+    for (let plan = this.#nextPlan(); plan !== undefined;) {
       const process = new WorkerProcess(this.#job.program);
       this.#processes.add(process);
       try {

@@ -1,6 +1,5 @@
 /** The parent's handle on one worker process. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { bundle, type SourceEdits } from './bundle.js';
 import { failedRun } from './failed-run.js';
 import type { Plan } from '../plan/plan-types.js';
@@ -10,8 +9,6 @@ import type { SeedResult } from './seed-result.js';
 export interface WorkerProgram {
   /** The bundle of a module that calls `serveRuns`. */
   readonly script: string;
-  /** The Node.js binary. Default: that of this process. */
-  readonly node?: string;
   /** Environment variables in addition to those of this process. */
   readonly env?: NodeJS.ProcessEnv;
 }
@@ -53,16 +50,16 @@ type WorkerEvent =
 
 export class WorkerProcess {
   readonly #child: ChildProcess;
-  readonly #closed = createDeferred<void>();
-  #waiting: Deferred<WorkerEvent> | undefined;
+  readonly #closed = Promise.withResolvers<void>();
+  #waiting: PromiseWithResolvers<WorkerEvent> | undefined;
   /** An event that arrived before `#next` was called. */
   #early: WorkerEvent | undefined;
   #stderr = '';
   #isRunning = true;
 
-  constructor({ script, node = process.execPath, env }: WorkerProgram) {
+  constructor({ script, env }: WorkerProgram) {
     // The SDK's warnings about lost leases would push the cause of a crash out of the kept part of stderr.
-    this.#child = spawn(node, [...V8_FLAGS, '--no-warnings', '-'], {
+    this.#child = spawn(process.execPath, [...V8_FLAGS, '--no-warnings', '-'], {
       env: { ...process.env, ...env },
       stdio: ['pipe', 'ignore', 'pipe', 'ipc'],
     });
@@ -109,7 +106,7 @@ export class WorkerProcess {
     this.#early = undefined;
     if (early !== undefined) return Promise.resolve(early);
     if (!this.#isRunning) return Promise.resolve({ kind: 'ended', how: 'gone already' });
-    const waiting = createDeferred<WorkerEvent>();
+    const waiting = Promise.withResolvers<WorkerEvent>();
     this.#waiting = waiting;
     const isLate = this.#deadline(msMax);
     const timer = setInterval(

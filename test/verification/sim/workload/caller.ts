@@ -3,7 +3,6 @@
  * client is recorded as indeterminate, and a later response does not change that record.
  */
 import type { Caller as UserId } from '../../../../server/state/model/caller.js';
-import { createDeferred } from '../../../../common/deferred.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
 import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import { describeCall, describeOutcome } from './describe-call.js';
@@ -59,7 +58,7 @@ export class Caller {
   readonly #args: CallerArgs;
   readonly #lives = new HeaderChecker();
   #begun = 0;
-  #idle = createDeferred<void>();
+  #idle = Promise.withResolvers<void>();
 
   constructor(args: CallerArgs) {
     this.#args = args;
@@ -82,7 +81,7 @@ export class Caller {
     this.#begun += 1;
     // An AbortController is expensive, and most calls are never canceled.
     const controller = cancelAfterMs === undefined && !cancelsOnTimeout ? undefined : new AbortController();
-    const done = createDeferred<Operation>();
+    const done = Promise.withResolvers<Operation>();
     const timer = deps.clock.setTimer(() => {
       open.settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' });
       if (cancelsOnTimeout) controller?.abort();
@@ -178,7 +177,7 @@ export class Caller {
     if (outcome.kind === 'ok') onAnswer(operation);
     if (this.openCalls === 0) {
       this.#idle.resolve();
-      this.#idle = createDeferred();
+      this.#idle = Promise.withResolvers();
     }
     return operation;
   }

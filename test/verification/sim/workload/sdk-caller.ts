@@ -5,7 +5,6 @@
 import type { Client } from '../../../../client/client.js';
 import { isQuorateError, type QuorateError } from '../../../../client/core/quorate-error.js';
 import type { Consistency } from '../../../../client/wire/request.js';
-import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { putsOf } from '../../checkers/operation-facts.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
 import type { WorkloadDeps } from '../world/workload-deps.js';
@@ -51,7 +50,7 @@ interface Open {
   readonly startMs: number;
   readonly floor: number;
   readonly seenBefore: number;
-  readonly done: Deferred<Operation>;
+  readonly done: PromiseWithResolvers<Operation>;
 }
 
 /** The error codes that the SDK may return for a valid call. */
@@ -69,7 +68,7 @@ export class SdkCaller {
   readonly reported = new OutcomeChecker();
   readonly #args: SdkCallerArgs;
   readonly #open = new Set<Open>();
-  #idle = createDeferred<void>();
+  #idle = Promise.withResolvers<void>();
 
   constructor(args: SdkCallerArgs) {
     this.#args = args;
@@ -93,7 +92,7 @@ export class SdkCaller {
       startMs: deps.clock.now(),
       floor: deps.answers.floor,
       seenBefore: instance.seenRevision,
-      done: createDeferred(),
+      done: Promise.withResolvers(),
     };
     this.#open.add(open);
     callSdk(instance.client, call, { consistency, timeout: timeoutMs, signal: controller?.signal }).then(
@@ -159,7 +158,7 @@ export class SdkCaller {
     open.done.resolve(operation);
     if (this.#open.size > 0) return;
     this.#idle.resolve();
-    this.#idle = createDeferred();
+    this.#idle = Promise.withResolvers();
   }
 
   #report({ request: { instance, client, call } }: Open, checker: string, complaint: string): void {

@@ -88,7 +88,7 @@ export class WatchClients {
   /** Waits for as long as the watchers make progress, because small flow-control limits make catching up slow. */
   async #catchUp(): Promise<void> {
     const told = (): number => this.positions.reduce((sum, next) => sum + next, 0);
-    for (let before = -1; this.#lacks !== undefined && told() > before; ) {
+    for (let before = -1; this.#lacks !== undefined && told() > before;) {
       before = told();
       await this.#until(() => this.#lacks === undefined, PROGRESS_MS_MAX);
     }

@@ -146,7 +146,7 @@ function messagesOf(bundle: MessageBundle): readonly Buffer[] {
   const frames = Buffer.alloc(FRAME_HEADER_BYTES + bundle.byteLength);
   bundle.copy(frames);
   const messages: Buffer[] = [];
-  for (let at = 0; at < frames.length; ) {
+  for (let at = 0; at < frames.length;) {
     const end = at + FRAME_HEADER_BYTES + frames.readUInt32BE(at + 1);
     messages.push(frames.subarray(at + FRAME_HEADER_BYTES, end));
     at = end;

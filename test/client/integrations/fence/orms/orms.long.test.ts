@@ -263,7 +263,9 @@ describe.runIf(needsLinux() && requireDatabase('postgres', 'mariadb'))('fencing 
   it("finds the claim in the schema of Prisma's adapter only by its qualified name", async () => {
     await pool.query(`${EMPTY_SCHEMA}; CREATE SCHEMA shop; SET LOCAL search_path = shop;
       ${postgresFenceSql} ${codeBlock('sql')}`);
-    onTestFinished(async () => void (await pool.query('DROP SCHEMA shop CASCADE')));
+    onTestFinished(async () => {
+      await pool.query('DROP SCHEMA shop CASCADE');
+    });
     const program = programOf('prisma').replace(/(new PrismaPg\(.*)\);/, "$1, { schema: 'shop' });");
     await write('schema.mts', program);
     await expect(run(process.execPath, ...tsxFlags, 'schema.mts')).rejects.toThrow(

@@ -80,4 +80,4 @@ process.on('message', () => {
 process.on('disconnect', () => process.exit());
 const options: WorkerOptions = JSON.parse(process.argv[2] ?? '');
 await run(options, () => isStopped);
-process.disconnect();
+process.disconnect?.();

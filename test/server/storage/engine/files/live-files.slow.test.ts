@@ -44,7 +44,7 @@ function after(before: Contents, operations: readonly EngineOp[]): Contents {
 /** Reads all pairs, and inspects each page of results as late as the buffer reuse allows. */
 async function contentsOf(reader: TableMerge, atATime = 7): Promise<Contents> {
   const contents = new Map<string, string>();
-  for (let pairs = await reader.next(atATime); pairs.length > 0; ) {
+  for (let pairs = await reader.next(atATime); pairs.length > 0;) {
     const next = await reader.next(atATime);
     for (const [key, value] of pairs) contents.set(key.toString(), value.toString());
     pairs = next;

@@ -1,4 +1,4 @@
-/** Tests the current major version of NestJS, from the registry. The checkout has the oldest supported version. */
+/** Tests the oldest supported major version of NestJS, from the registry. The checkout has the current one. */
 import { execFile } from 'node:child_process';
 import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ import { blocksOf, compile, untilPrinted } from './programs.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
-const VERSION = '12.8.0';
+const VERSION = '11.2.14';
 const NESTJS = ['@nestjs/common', '@nestjs/core'];
 
 describe.runIf(requirePeer('quorate'))(`NestJS ${VERSION}`, () => {
@@ -42,7 +42,8 @@ describe.runIf(requirePeer('quorate'))(`NestJS ${VERSION}`, () => {
   it('leads and runs a schedule in the example, as CommonJS', async () => {
     const program = await startProcess({
       command: process.execPath,
-      args: [join(project, 'app.cjs'), 'nest'],
+      // With this flag, `require` loads the CommonJS build, as in Jest. NestJS 12 has no such build.
+      args: ['--no-experimental-require-module', join(project, 'app.cjs'), 'nest'],
       logFile: join(project, 'app.log'),
       env: { QUORATE_ENDPOINTS: endpoint() },
     });
