@@ -1,5 +1,6 @@
 /** File system helpers of the storage layer. */
 import { open, readdir, stat } from 'node:fs/promises';
+import { constants } from 'node:os';
 import { join } from 'node:path';
 
 /** Returns the total size of the files in a directory. A file that is deleted meanwhile counts as 0 bytes. */
@@ -56,8 +57,9 @@ export function isDenied(error: unknown): error is Error {
 }
 
 export function isDiskFull(error: unknown): boolean {
-  const code = systemErrorCode(error);
-  return code === 'ENOSPC' || code === 'EDQUOT';
+  // libuv has no name for an exceeded disk quota, so only the number identifies that error.
+  const isOverQuota = error instanceof Error && 'errno' in error && error.errno === -constants.errno.EDQUOT;
+  return isOverQuota || systemErrorCode(error) === 'ENOSPC';
 }
 
 /** Returns the system error code of `error`, such as ENOENT. */

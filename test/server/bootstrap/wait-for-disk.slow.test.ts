@@ -1,4 +1,5 @@
 /** Tests that a member waits at startup while its disk is full, and continues once there is space. */
+import { constants } from 'node:os';
 import { expect, test } from 'vitest';
 import { DiskSpace } from '../../../server/bootstrap/wait-for-disk.js';
 import { silentLogger } from '../../../server/lib/logger.js';
@@ -19,7 +20,7 @@ test('a member retries opening the storage engine while the disk is full', async
   const full = [
     new EngineError('NO_SPACE', 'rocksdb: No space left on device'),
     Object.assign(new Error('write'), { code: 'ENOSPC' }),
-    Object.assign(new Error('write'), { code: 'EDQUOT' }),
+    Object.assign(new Error('write'), { code: 'Unknown system error -122', errno: -constants.errno.EDQUOT }),
   ];
   const { space, logged } = spaceOf([]);
   const opened = await space.opening(async () => {

@@ -23,7 +23,7 @@ save() {
     run_save --allow-stale "$stale_file"
   fi
 }
-# Older releases of Node.js report EDQUOT by its number.
+# Node.js reports EDQUOT by its number.
 is_volume_full() {
   [ "$status" != 0 ] && printf '%s\n' "$output" | grep -Eq 'cannot write the backup: .*(ENOSPC|EDQUOT|error -122)'
 }
