@@ -4,9 +4,12 @@ import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { exitProcess } from '#common/platform/exit.js';
+import { refuseOldNode } from '#common/platform/node-release.js';
 import { Failure, usageError } from './core/failure.js';
 import type { Host } from './core/host.js';
 import { run } from './run.js';
+
+refuseOldNode('quoratectl');
 
 /** The limit for stdin, far above the largest request that a member accepts. */
 const INPUT_BYTES_MAX = 64 * 1024 * 1024;

@@ -3,6 +3,7 @@
 import { isatty } from 'node:tty';
 import { escapeMultiline } from '#common/control-characters.js';
 import { exitProcess } from '#common/platform/exit.js';
+import { refuseOldNode } from '#common/platform/node-release.js';
 import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.js';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { limitYoungGeneration } from './host/young-generation.js';
@@ -12,6 +13,8 @@ import { openLogger } from './host/pino-logger.js';
 import { run, type HostProcess } from './run.js';
 import { notifyReady } from './host/systemd.js';
 import { deprioritizeCompaction, prioritizeMainThread } from './host/thread-priority.js';
+
+refuseOldNode('quorate');
 
 // A write error on a closed or full stderr, such as for a Node.js warning, must not crash the member.
 process.stderr.on('error', () => undefined);

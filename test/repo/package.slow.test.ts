@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { quorateMain } from '../harness/etcd.js';
 
 interface Manifest {
   readonly version: string;
@@ -24,13 +23,15 @@ test('the package quorate has the same dependencies and version as its workspace
   expect(workspaces.map((workspace) => workspace.version)).toEqual(workspaces.map(() => version));
 });
 
-test.each(['26.0.0', '24.23.0', '20.20.2'])(
-  'quorate exits with 2 on Node.js %s, and names the release of engines',
-  async (old) => {
-    const { engines } = await manifestOf('.');
-    const preload = `data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '${old}' })`;
-    const { status, stderr } = spawnSync(process.execPath, ['--import', preload, quorateMain, '--version']);
-    const minimum = engines['node']?.replace('>=', '');
-    expect([status, String(stderr)]).toEqual([2, `quorate needs Node.js ${minimum} or newer, and this is ${old}\n`]);
-  },
-);
+test.each([
+  ['quorate', '26.0.0', 'server'],
+  ['quorate', '24.23.0', 'server'],
+  ['quoratectl', '20.20.2', 'ctl'],
+])('%s exits with 2 on Node.js %s, and names the release of engines', async (command, old, folder) => {
+  const { engines } = await manifestOf('.');
+  const preload = `data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '${old}' })`;
+  const program = resolve(import.meta.dirname, '../../dist', folder, `${command}.cjs`);
+  const { status, stderr } = spawnSync(process.execPath, ['--import', preload, program, '--version']);
+  const minimum = engines['node']?.replace('>=', '');
+  expect([status, String(stderr)]).toEqual([2, `${command} needs Node.js ${minimum} or newer, and this is ${old}\n`]);
+});

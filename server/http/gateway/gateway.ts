@@ -181,7 +181,7 @@ function timeoutIn({ headers: { 'grpc-timeout': header } }: IncomingMessage): nu
 
 /**
  * Writes all pieces of a response as one HTTP chunk, because gateway clients parse each chunk as one message. This
- * function frames the chunk itself: Node.js makes a chunk of each write, and Node.js 24 of all writes of one tick.
+ * function frames the chunk itself: Node.js would choose the boundaries by writes or ticks.
  */
 function writePiece(response: ServerResponse, { json, isFirst, isLast, totalBytes }: Piece): boolean {
   // HTTP/1.0 and HTTP/2 have no chunks.

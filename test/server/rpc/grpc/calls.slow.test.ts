@@ -134,7 +134,7 @@ describe.each(SERVERS)('a unary call on the %s gRPC server', (kind) => {
     unary[0]?.respond(huge);
     unary[1]?.respond(Buffer.from('small'));
     expect((await small).toString()).toBe('small');
-    // With grpc-js, Node.js schedules the streams, and Node.js 24 finishes the earlier response first.
+    // With grpc-js, Node.js schedules the streams, and may finish the earlier response first.
     if (kind === 'builtin') expect(hasArrived).toBe(false);
     expect((await large).equals(huge)).toBe(true);
   });
