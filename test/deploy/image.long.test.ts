@@ -76,7 +76,7 @@ async function build(): Promise<Stage> {
     } else if (instruction === 'COPY') {
       const from = stageNamed(/--from=(\S+)/.exec(line)?.[1] ?? 'context').folder;
       const target = args.pop() ?? '';
-      for (const source of args.flatMap((pattern) => globSync(join('.', pattern), { cwd: from }))) {
+      for (const source of args.flatMap((path) => (path.includes('*') ? globSync(`.${path}`, { cwd: from }) : path))) {
         // COPY copies the contents of a folder, not the folder itself.
         const keepsName = target.endsWith('/') && (await stat(join(from, source))).isFile();
         const destination = inStage(keepsName ? target + basename(source) : target);

@@ -38,18 +38,25 @@ async function measure(project: string): Promise<{ files: string[]; bytes: numbe
   return { files, bytes: sum(1), diskBytes: sum(4_096) };
 }
 
+/** Later releases of NestJS and of Fastify's `light-my-request` need `require` of ES modules. */
+const COMMONJS_FRAMEWORKS = {
+  '@nestjs/common': '11.2.14',
+  '@nestjs/core': '11.2.14',
+  fastify: '5.12.10',
+  'light-my-request': '6.6.0',
+  'reflect-metadata': '0.2.2',
+  rxjs: '7.8.2',
+};
+
 beforeAll(async () => {
   const dependencies = { '@quorate/client': await packClient(scratch) };
-  // NestJS 11 is the last major version with a CommonJS build.
-  const nestjs = { '@nestjs/common': '11.2.14', '@nestjs/core': '11.2.14', 'reflect-metadata': '0.2.2', rxjs: '7.8.2' };
-  const devDependencies = { quorate: await pack(scratch), ...nestjs };
+  const devDependencies = { quorate: await pack(scratch), ...COMMONJS_FRAMEWORKS };
   await Promise.all([
     install(alone, { dependencies }),
     install(both, { dependencies, devDependencies }),
     install(etcd3, { dependencies: { etcd3: '1.1.2' } }),
   ]);
-  for (const peer of ['fastify', 'node-cron'])
-    await symlink(join(root, 'node_modules', peer), join(both, 'node_modules', peer));
+  await symlink(join(root, 'node_modules/node-cron'), join(both, 'node_modules/node-cron'));
 }, 600_000);
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 

@@ -59,11 +59,15 @@ describe.runIf(requirePeer('quorate'))(`NestJS ${VERSION}`, () => {
       root,
       resolve: { alias: Object.fromEntries(NESTJS.map((name) => [name, join(project, 'node_modules', name)])) },
       ssr: { resolve: { conditions: ['quorate-source', 'node'] } },
-      test: { include: ['test/client/integrations/frameworks/nestjs.slow.test.ts'], testTimeout: 120_000 },
+      test: {
+        include: ['test/client/integrations/frameworks/nestjs.slow.test.ts'],
+        testTimeout: 120_000,
+        reporters: [['json', { stdout: true }]],
+      },
     };
     const file = join(project, 'vitest.config.mjs');
     await writeFile(file, `export default ${JSON.stringify(config)};`);
-    const args = ['run', '--config', file, '--reporter=json'];
+    const args = ['run', '--config', file];
     const { stdout } = await run(join(root, 'node_modules/.bin/vitest'), args, { cwd: root });
     const { numPassedTests, numTotalTests } = JSON.parse(stdout);
     expect(numTotalTests).toBeGreaterThan(0);

@@ -25,7 +25,7 @@ export async function runTest(mutant: Mutant, test: CatchingTest): Promise<Mutan
 }
 
 async function runVitest({ file, title }: CatchingTest, mutant?: Mutant): Promise<readonly JsonAssertionResult[]> {
-  const args = [VITEST, 'run', file, '-t', title, '--config', CONFIG, '--reporter=json', '--silent=true'];
+  const args = [VITEST, 'run', file, '-t', title, '--config', CONFIG, '--silent=true'];
   const env = { ...process.env, QUORATE_MUTANT: JSON.stringify(mutant) };
   const output = await new Promise<string>((resolve, reject) => {
     execFile(process.execPath, args, { cwd: ROOT, env }, (error, stdout, stderr) => {

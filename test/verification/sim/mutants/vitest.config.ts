@@ -11,5 +11,5 @@ export default defineConfig({
   ...base,
   plugins: [{ name: 'mutant', enforce: 'pre', transform: (code, path) => edits?.get(path)?.(code) }],
   // A cached module would hide the mutant, or carry it into a later run.
-  test: { ...test, fsModuleCache: false },
+  test: { ...test, fsModuleCache: false, reporters: [['json', { stdout: true }]] },
 });
