@@ -314,7 +314,8 @@ const BARE_HOLD = `${BARE_OPEN}
   const db = await open();
   await db.batch(put('held', 'yes'), true);
   console.log('holding');
-  setInterval(() => undefined, 1000);
+  // The garbage collector would close a database that nothing refers to.
+  setInterval(() => db, 1000);
 `;
 
 function script(name: Name, location: string, source: string): ChildProcessByStdio<null, Readable, null> {
