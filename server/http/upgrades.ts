@@ -3,7 +3,7 @@ import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { type Exchange, createExchange } from './reply.js';
 
-/** Other offers are served as normal requests. Some clients, such as Java's, offer HTTP/2 with every request. */
+/** Whether a request offers the only upgrade that a member accepts. Java's client offers HTTP/2 with every request. */
 export function isWebSocket({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'websocket';
 }

@@ -15,7 +15,6 @@ import { runnableBlocks } from './doc-blocks.js';
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
 const bin = (name: string): string => join(root, 'node_modules/.bin', name);
-const env = { ...process.env, NODE_OPTIONS: '--max-semi-space-size=32' };
 const resolutions = [
   { name: 'NodeNext', options: { module: 'nodenext', moduleResolution: 'nodenext' } },
   { name: 'Bundler', options: { module: 'esnext', moduleResolution: 'bundler' } },
@@ -99,7 +98,7 @@ describe('the npm packages', () => {
     const archive = join(folder, archiveOf(name));
     expect((await run(bin('publint'), ['run', archive, '--strict'])).stdout).toContain('All good!');
     // The worker thread's entry point is never loaded with `require`.
-    await run(bin('attw'), [archive, '--exclude-entrypoints', 'renewer'], { env });
+    await run(bin('attw'), [archive, '--exclude-entrypoints', 'renewer']);
   });
 
   it('control: a package with a missing export target fails the linters publint and attw', async () => {
@@ -113,7 +112,7 @@ describe('the npm packages', () => {
     await run('npm', ['pack', '--pack-destination', broken], { cwd: broken });
     const archive = join(broken, 'broken-0.1.0.tgz');
     await expect(run(bin('publint'), ['run', archive, '--strict'])).rejects.toMatchObject({ code: 1 });
-    await expect(run(bin('attw'), [archive, '--profile', 'esm-only'], { env })).rejects.toMatchObject({ code: 1 });
+    await expect(run(bin('attw'), [archive, '--profile', 'esm-only'])).rejects.toMatchObject({ code: 1 });
   });
 
   const calls = `
@@ -193,7 +192,7 @@ describe('the npm packages', () => {
         };
         await writeFile(join(project, 'package.json'), '{ "type": "module" }');
         await writeFile(join(project, 'tsconfig.json'), JSON.stringify(config));
-        const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: project, env }).catch(
+        const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: project }).catch(
           (error: { code: unknown; stdout: string }) => {
             // Compile errors give a numeric exit code. A missing compiler gives a string code.
             if (typeof error.code !== 'number') throw error;
@@ -212,7 +211,7 @@ describe('the npm packages', () => {
   it('produce API documentation with typedoc', async () => {
     const typedoc = join(root, 'scripts/api-docs/node_modules/.bin/typedoc');
     const out = join(folder, 'api');
-    await run(typedoc, ['--options', 'typedoc.json', '--out', out], { cwd: join(root, 'scripts/api-docs'), env });
+    await run(typedoc, ['--options', 'typedoc.json', '--out', out], { cwd: join(root, 'scripts/api-docs') });
     expect(await readdir(out)).toContain('index.html');
   });
 });

@@ -94,11 +94,9 @@ describe.skipIf(newer === '').each(installations)('quorate from $from', ({ from,
         return (await run('node', ['hello.mjs'], { cwd: project, env: { PATH } })).stdout;
       };
       expect(await output('greeting')).toBe('hello\n');
-      if (PATH === newer) {
-        await run('npm', ['pkg', 'set', 'type=module'], { cwd: project, env: { PATH } });
-        await rename(join(project, 'hello.mjs'), join(project, 'hello.ts'));
-        expect((await run('node', ['hello.ts'], { cwd: project, env: { PATH } })).stdout).toBe('hello\n');
-      }
+      await run('npm', ['pkg', 'set', 'type=module'], { cwd: project, env: { PATH } });
+      await rename(join(project, 'hello.mjs'), join(project, 'hello.ts'));
+      expect((await run('node', ['hello.ts'], { cwd: project, env: { PATH } })).stdout).toBe('hello\n');
       const ctl = join(project, 'node_modules/.bin/quoratectl');
       const printed = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: { PATH } });
       expect(printed.stdout).toBe('hello\n');

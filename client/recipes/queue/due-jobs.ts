@@ -118,7 +118,7 @@ export class DueJobs {
     const failure = await this.#tryCommit(due, options);
     if (failure !== undefined && due.length > 1) {
       await Promise.all(due.map((one) => this.#commit([one], outcomes, options)));
-      return undefined;
+      return;
     }
     for (const { state, nextAt } of due) outcomes.set(state.id, failure ?? { kind: 'next', at: nextAt });
   }

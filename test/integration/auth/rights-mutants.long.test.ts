@@ -7,7 +7,6 @@ import { editsOf } from '../../verification/sim/mutants/run-mutant.js';
 import { bundle } from '../../verification/sim/runner/bundle.js';
 import { RIGHTS_MUTANTS } from './rights-mutants.js';
 
-const env = { ...process.env, NODE_OPTIONS: '--max-semi-space-size=32' };
 const CASES_MAX = 10_000;
 /** Only a few mutants run by default, because each needs its own compilation and cluster. */
 const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, nightly: RIGHTS_MUTANTS.length }));
@@ -16,7 +15,7 @@ const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, nightly: RIGHTS_MUTANT
 function run(script: string): Promise<string> {
   const args = ['-', `${firstSeed()}`, `${CASES_MAX}`];
   return new Promise((resolve, reject) => {
-    const child = execFile(process.execPath, args, { cwd: ROOT, env, maxBuffer: 1e9 }, (error, stdout, stderr) => {
+    const child = execFile(process.execPath, args, { cwd: ROOT, maxBuffer: 1e9 }, (error, stdout, stderr) => {
       if (error === null || (error.code === 1 && stdout !== '')) resolve(stdout);
       else reject(new Error(stderr, { cause: error }));
     });

@@ -117,7 +117,7 @@ const FLOORS = {
 } as const;
 
 /** Runs a script and returns its output. Rejects, with that output, unless the exit code is 0. */
-async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv) {
+async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
   const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx', file, ...args];
   const options = { cwd: ROOT, env: { ...process.env, CI: 'true', ...env }, timeout: 15 * MINUTE_MS };
   return promisify(execFile)(process.execPath, nodeArgs, options);
@@ -250,9 +250,7 @@ describe('the simulator', () => {
   }, async () => {
     // The further seeds are a fallback, in case a code change makes a known seed miss its mutant.
     const args = ['--seeds', '100', '--workers', '1', ...MUTANT_NAMES.flatMap((name) => ['--only', name])];
-    const { stdout } = await run('test/verification/sim/mutants/main.ts', args, {
-      NODE_OPTIONS: '--max-semi-space-size=32',
-    });
+    const { stdout } = await run('test/verification/sim/mutants/main.ts', args);
     console.log(stdout);
     expect(stdout).toContain(`found ${MUTANT_NAMES.length} of ${MUTANT_NAMES.length}`);
   });
