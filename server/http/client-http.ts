@@ -18,7 +18,7 @@ import { restApi, type RestApiDeps } from './rest/rest-api.js';
 import { type Exchange, createExchange, reply, replyInternalError, replyAndDiscardRequest } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
 import { pipelined } from './pipelining.js';
-import { exchangeOn, isWebSocket } from './upgrades.js';
+import { exchangeOn, isWebSocketHandshake } from './upgrades.js';
 
 export interface ClientHttpDeps extends RestApiDeps {
   /** The probe and metrics routes, which every HTTP port serves. */
@@ -68,7 +68,7 @@ export class ClientHttp {
       // No overall timeout, because streams last indefinitely. `bodyOf` times out non-streaming bodies.
       requestTimeout: 0,
       connectionsCheckingInterval: CHECK_MS,
-      shouldUpgradeCallback: isWebSocket,
+      shouldUpgradeCallback: isWebSocketHandshake,
     });
     const take = pipelined(
       (exchange) => this.#take(exchange),
@@ -121,6 +121,12 @@ export class ClientHttp {
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
+    // While a body arrives, `socket` is a wrapper stream whose unhandled 'error' event would end the process.
+    // `isWebSocketHandshake` excludes bodies by their headers. This check also holds if Node.js drops excess headers.
+    if (!request.complete) {
+      socket.destroy();
+      return;
+    }
     const refusal = this.#refusalOf(request);
     if (refusal !== undefined) {
       this.#refuse(exchangeOn(request, socket), refusal);

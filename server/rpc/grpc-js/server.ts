@@ -17,6 +17,9 @@ import { interceptStreams, type StreamListener } from './stream-hook.js';
 import type { ClientPresence } from '../../lib/client-presence.js';
 import { trackSocket } from '../call/track-clients.js';
 
+/** How long the client has to close the socket after the server has ended its side. */
+const LINGER_MS = 2_000;
+
 /** The options that the built-in server and the grpc-js server share. */
 export interface CommonServerOptions {
   /** Every method must be registered before the server is created. */
@@ -81,6 +84,11 @@ export class GrpcJsServer {
   accept(socket: Socket): void {
     const { clock, connectionLimits: limits } = this.#options;
     const { remoteAddress, remotePort } = socket;
+    // After the graceful close of a session, Node.js waits without a timeout for the client to close the socket.
+    socket.once('finish', () => {
+      const linger = clock.setTimer(() => socket.destroy(), LINGER_MS);
+      socket.once('close', () => linger.cancel());
+    });
     const session = this.acceptRelayed(socket, socket);
     if (session === undefined || limits === undefined) return;
     session.setLocalWindowSize(limits.windowBytes);
