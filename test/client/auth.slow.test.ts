@@ -5,6 +5,7 @@ import { cmp, get, isQuorateError, put } from '../../client/index.js';
 import { Logins } from '../../server/member/auth/logins.js';
 import type { AuthChange } from '../../server/state/model/command.js';
 import { MEMBER } from '../../server/state/model/caller.js';
+import { codeOf } from '../harness/error-codes.js';
 import type { ClusterOptions } from '../server/node/node-cluster.js';
 import { fileWith } from './auth-fixture.js';
 import { SdkCluster, SLOW_TICKS } from './sdk-cluster.js';
@@ -39,14 +40,6 @@ async function started(
 
 const enable: AuthChange = { kind: 'enable', tokenKey: 'key' };
 
-const codeOf = (cluster: SdkCluster, work: Promise<unknown>): Promise<string> =>
-  cluster.run(
-    work.then(
-      () => 'done',
-      (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
-    ),
-  );
-
 it('a client applies every write exactly once while authentication is being enabled', async () => {
   const { cluster, change } = await started();
   const client = await cluster.connect(as('alice'));
@@ -69,13 +62,13 @@ it('a client gets PERMISSION_DENIED outside its role, and AUTHENTICATION_FAILED 
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
-  expect(await codeOf(cluster, alice.kv.put('a1', 'v'))).toBe('done');
-  expect(await codeOf(cluster, alice.kv.put('b1', 'v'))).toBe('PERMISSION_DENIED');
-  expect(await codeOf(cluster, alice.kv.get('b1'))).toBe('PERMISSION_DENIED');
+  expect(await cluster.run(codeOf(alice.kv.put('a1', 'v')))).toBe('ok');
+  expect(await cluster.run(codeOf(alice.kv.put('b1', 'v')))).toBe('PERMISSION_DENIED');
+  expect(await cluster.run(codeOf(alice.kv.get('b1')))).toBe('PERMISSION_DENIED');
   // The rejected write consumed its sequence number, so later writes are not blocked.
-  expect(await codeOf(cluster, alice.kv.put('a2', 'v'))).toBe('done');
-  expect(await codeOf(cluster, cluster.connect(as('alice', 'wrong')))).toBe('AUTHENTICATION_FAILED');
-  expect(await codeOf(cluster, cluster.connect())).toBe('AUTHENTICATION_FAILED');
+  expect(await cluster.run(codeOf(alice.kv.put('a2', 'v')))).toBe('ok');
+  expect(await cluster.run(codeOf(cluster.connect(as('alice', 'wrong'))))).toBe('AUTHENTICATION_FAILED');
+  expect(await cluster.run(codeOf(cluster.connect()))).toBe('AUTHENTICATION_FAILED');
   await cluster.run(alice.close());
 });
 
@@ -105,7 +98,7 @@ it('a user can acquire only the locks whose names its role covers', async () => 
   await change(enable);
   const alice = await cluster.connect(as('alice'));
   expect(await cluster.run(alice.mutex('a lock').run((grant) => Promise.resolve(grant.token)))).toBe(1);
-  expect(await codeOf(cluster, alice.mutex('b lock').tryAcquire())).toBe('PERMISSION_DENIED');
+  expect(await cluster.run(codeOf(alice.mutex('b lock').tryAcquire()))).toBe('PERMISSION_DENIED');
   await cluster.run(alice.close());
 });
 
@@ -206,17 +199,17 @@ it('a client gets AUTHENTICATION_FAILED after a password change, until the old p
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
-  expect(await codeOf(cluster, alice.kv.put('a1', 'v'))).toBe('done');
+  expect(await cluster.run(codeOf(alice.kv.put('a1', 'v')))).toBe('ok');
   const leader = await cluster.nodes.untilLeader();
   const setPassword = (password: string): Promise<unknown> =>
     cluster.run(leader.auth.changePassword({ kind: 'setPassword', name: 'alice', password }, OWN));
   await setPassword('new');
-  expect(await codeOf(cluster, alice.kv.put('a1', 'w'))).toBe('AUTHENTICATION_FAILED');
+  expect(await cluster.run(codeOf(alice.kv.put('a1', 'w')))).toBe('AUTHENTICATION_FAILED');
   // `acquire` has no deadline, so it must fail instead of retrying forever.
-  expect(await codeOf(cluster, alice.mutex('a lock').acquire())).toBe('AUTHENTICATION_FAILED');
+  expect(await cluster.run(codeOf(alice.mutex('a lock').acquire()))).toBe('AUTHENTICATION_FAILED');
   await setPassword("alice's");
   await cluster.clock.advance(2_000);
-  expect(await codeOf(cluster, alice.kv.put('a1', 'w'))).toBe('done');
+  expect(await cluster.run(codeOf(alice.kv.put('a1', 'w')))).toBe('ok');
   await cluster.run(alice.close());
 });
 
@@ -229,7 +222,7 @@ it('a client whose password file is outdated logs in at most every 2 s', async (
   await cluster.run(leader.auth.changePassword({ kind: 'setPassword', name: 'alice', password: 'new' }, OWN));
   const logins = vi.spyOn(Logins.prototype, 'check');
   onTestFinished(() => logins.mockRestore());
-  expect(await codeOf(cluster, alice.kv.put('a1', 'v', { timeout: 20_000 }))).toBe('DEADLINE_EXCEEDED');
+  expect(await cluster.run(codeOf(alice.kv.put('a1', 'v', { timeout: 20_000 })))).toBe('DEADLINE_EXCEEDED');
   expect(logins.mock.calls.length).toBeGreaterThan(5);
   expect(logins.mock.calls.length).toBeLessThan(12);
   await cluster.run(alice.close());
@@ -238,12 +231,12 @@ it('a client whose password file is outdated logs in at most every 2 s', async (
 it('a client without credentials works again after authentication is disabled', async () => {
   const { cluster, change } = await started();
   const nobody = await cluster.connect();
-  expect(await codeOf(cluster, nobody.kv.put('a1', 'v'))).toBe('done');
+  expect(await cluster.run(codeOf(nobody.kv.put('a1', 'v')))).toBe('ok');
   await change(enable);
-  expect(await codeOf(cluster, nobody.kv.put('a1', 'w'))).toBe('AUTHENTICATION_FAILED');
+  expect(await cluster.run(codeOf(nobody.kv.put('a1', 'w')))).toBe('AUTHENTICATION_FAILED');
   await change({ kind: 'disable' });
   await cluster.clock.advance(2_000);
-  expect(await codeOf(cluster, nobody.kv.put('a1', 'w'))).toBe('done');
+  expect(await cluster.run(codeOf(nobody.kv.put('a1', 'w')))).toBe('ok');
   await cluster.run(nobody.close());
 });
 
@@ -253,6 +246,6 @@ it('a client logs in again transparently after its auth token has expired', asyn
   const client: Client = await cluster.connect(as('alice'));
   await cluster.run(client.kv.put('a1', 'v'));
   await cluster.clock.advance(30 * 60_000);
-  expect(await codeOf(cluster, client.kv.put('a1', 'w'))).toBe('done');
+  expect(await cluster.run(codeOf(client.kv.put('a1', 'w')))).toBe('ok');
   await cluster.run(client.close());
 });

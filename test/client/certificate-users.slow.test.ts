@@ -2,12 +2,13 @@
 import { ChannelCredentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { type Client, connect, isQuorateError } from '../../client/index.js';
+import { type Client, connect } from '../../client/index.js';
 import { createConfig, startServer } from '../../server/index.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { Authority } from '../harness/certificates.js';
+import { codeOf } from '../harness/error-codes.js';
 import { callOn } from '../server/rpc/call-on.js';
 
 const authority = new Authority();
@@ -54,18 +55,12 @@ async function as(name: string): Promise<Client> {
   return client;
 }
 
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(
-    () => 'done',
-    (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
-  );
-
 it('a client certificate authenticates the user in its common name', async () => {
   const alice = await as('alice');
-  expect(await codeOf(alice.kv.put('a1', 'v'))).toBe('done');
+  expect(await codeOf(alice.kv.put('a1', 'v'))).toBe('ok');
   expect(await codeOf(alice.kv.put('b1', 'v'))).toBe('PERMISSION_DENIED');
   const lease = await alice.lease.grant({ ttl: 60_000 });
-  expect(await codeOf(alice.kv.put('a2', 'v', { lease }))).toBe('done');
+  expect(await codeOf(alice.kv.put('a2', 'v', { lease }))).toBe('ok');
   for await (const { kind } of alice.watch({ prefix: 'a' }, { initial: true })) {
     expect(kind).toBe('initial');
     break;
@@ -89,7 +84,7 @@ it('connect reads its endpoints and credentials from QUORATE_* environment varia
   vi.stubEnv('QUORATE_KEY', keyFile);
   const alice = await connect();
   clients.push(alice);
-  expect(await codeOf(alice.kv.put('a3', 'v'))).toBe('done');
+  expect(await codeOf(alice.kv.put('a3', 'v'))).toBe('ok');
   vi.stubEnv('QUORATE_USER', 'alice');
   vi.stubEnv('QUORATE_PASSWORD_FILE', '/nowhere');
   expect(await codeOf(connect())).toBe('INVALID_ARGUMENT');

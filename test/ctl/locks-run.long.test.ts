@@ -251,21 +251,21 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
     expect,
   }) => {
     const holding = await client.mutex('held').acquire();
-    const codeOf = async (...args: readonly string[]): Promise<number | null> =>
+    const exitCodeOf = async (...args: readonly string[]): Promise<number | null> =>
       (await run(endpoint, ...args).ended).code;
-    expect(await codeOf('held', '--no-wait', '--', 'true')).toBe(124);
-    expect(await codeOf('held', '--wait', '200ms', '--', 'true')).toBe(124);
-    expect(await codeOf('held', '--no-wait', '--if-held', 'skip', '--', 'false')).toBe(0);
+    expect(await exitCodeOf('held', '--no-wait', '--', 'true')).toBe(124);
+    expect(await exitCodeOf('held', '--wait', '200ms', '--', 'true')).toBe(124);
+    expect(await exitCodeOf('held', '--no-wait', '--if-held', 'skip', '--', 'false')).toBe(0);
     const waiting = run(endpoint, 'held', '--', 'true');
     await expect.poll(() => isWaitedFor('held')).toBe(true);
     await expect.poll(() => waiting.errors).toContain('quoratectl: waiting for the lock "held"\n');
     waiting.signal('SIGINT');
     expect(await waiting.ended).toEqual({ code: 130, signal: null });
     await holding.release();
-    expect(await codeOf('held', '--', 'no-such-command')).toBe(127);
-    expect(await codeOf('held', '--', '/etc/passwd')).toBe(126);
-    expect(await codeOf('held', '--', '/etc/passwd/command')).toBe(126);
-    expect(await codeOf('held', '--', 'sh', '-c', 'kill -9 $$')).toBe(137);
+    expect(await exitCodeOf('held', '--', 'no-such-command')).toBe(127);
+    expect(await exitCodeOf('held', '--', '/etc/passwd')).toBe(126);
+    expect(await exitCodeOf('held', '--', '/etc/passwd/command')).toBe(126);
+    expect(await exitCodeOf('held', '--', 'sh', '-c', 'kill -9 $$')).toBe(137);
   });
 
   it('terminates the command when an operator force-releases the lock', async ({ expect }) => {

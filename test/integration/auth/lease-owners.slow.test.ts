@@ -1,6 +1,5 @@
 /** A user cannot disturb the locks of another user through a lease. */
 import { expect, it } from 'vitest';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { putCommand } from '../../../server/member/concurrency/key-queue.js';
 import { acquireFrom } from '../../../server/rpc/coordination/grant-request.js';
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
@@ -10,6 +9,7 @@ import { hashRecord, hashWrite } from '../../../server/storage/codec/write-hash.
 import { decodeLease, encodeLease } from '../../../server/storage/codec/codec.js';
 import { stateOp } from '../../../server/storage/codec/record-ops.js';
 import { SdkCluster } from '../../client/sdk-cluster.js';
+import { codeOf } from '../../harness/error-codes.js';
 
 const DENIED = 'PERMISSION_DENIED';
 const LEASE = 7n;
@@ -36,11 +36,6 @@ async function started() {
   }
   await change({ kind: 'enable', tokenKey: 'key' });
   await cluster.clock.advance(100);
-  const codeOf = (work: Promise<unknown>): Promise<string> =>
-    work.then(
-      () => 'OK',
-      (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
-    );
   const as = (user: User, { kv, leases, grants } = leader) => {
     const options = { caller: leader.node.machine.auth.user(user)?.login ?? 0 };
     const run = (work: Promise<unknown>) => cluster.run(codeOf(work));
@@ -71,26 +66,26 @@ it("a user can neither revoke another user's lease nor attach keys or locks to i
   await alice.grant();
   for (const key of ['b', 's']) expect([await bob.put(key), await bob.acquire(key)]).toEqual([DENIED, DENIED]);
   expect(await bob.revoke()).toBe(DENIED);
-  expect([await alice.acquire('a'), await alice.revoke()]).toEqual(['OK', 'OK']);
+  expect([await alice.acquire('a'), await alice.revoke()]).toEqual(['ok', 'ok']);
 });
 
 it("a user can attach a key to another user's lease if the lease owner may also write that key", async () => {
   const { as } = await started();
   const [bob, colleague] = [as('bob'), as('colleague')];
   await as('alice').grant();
-  expect([await colleague.put('c'), await colleague.put('s')]).toEqual([DENIED, 'OK']);
+  expect([await colleague.put('c'), await colleague.put('s')]).toEqual([DENIED, 'ok']);
   expect([await bob.put('b'), await bob.acquire('s')]).toEqual([DENIED, DENIED]);
-  expect([await bob.put('s2'), await bob.revoke()]).toEqual(['OK', 'OK']);
+  expect([await bob.put('s2'), await bob.revoke()]).toEqual(['ok', 'ok']);
   await as('root').grant();
-  expect([await bob.put('b'), await bob.revoke()]).toEqual(['OK', 'OK']);
+  expect([await bob.put('b'), await bob.revoke()]).toEqual(['ok', 'ok']);
 });
 
 it("a user can renew root's empty lease and attach a lock to it, but can revoke it only with that lock", async () => {
   const { as } = await started();
   const bob = as('bob');
   await as('root').grant();
-  expect([await bob.revoke(), await bob.renew()]).toEqual([DENIED, 'OK']);
-  expect([await bob.acquire('b'), await bob.revoke()]).toEqual(['OK', 'OK']);
+  expect([await bob.revoke(), await bob.renew()]).toEqual([DENIED, 'ok']);
+  expect([await bob.acquire('b'), await bob.revoke()]).toEqual(['ok', 'ok']);
 });
 
 it('lease ownership is checked in the failure branch of a Txn and in nested transactions', async () => {
@@ -99,26 +94,26 @@ it('lease ownership is checked in the failure branch of a Txn and in nested tran
   const puts = [putCommand('s', '', LEASE)];
   const nested: TxnOp = { kind: 'txn', compares: [], success: puts, failure: [] };
   expect([await as('bob').txn([], puts), await as('bob').txn([nested], [])]).toEqual([DENIED, DENIED]);
-  expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['OK', 'OK']);
+  expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['ok', 'ok']);
 });
 
 it("a user can acquire locks with another user's lease only if the lease owner has write permission on all of them", async () => {
   const { as } = await started();
   await as('alice').grant();
   const colleague = as('colleague');
-  expect([await colleague.acquire('a', 'c'), await colleague.acquire('a', 's')]).toEqual([DENIED, 'OK']);
+  expect([await colleague.acquire('a', 'c'), await colleague.acquire('a', 's')]).toEqual([DENIED, 'ok']);
 });
 
 it("root can attach a key to another user's lease", async () => {
   const { as } = await started();
   await as('alice').grant();
-  expect(await as('root').put('b')).toBe('OK');
+  expect(await as('root').put('b')).toBe('ok');
 });
 
 it('every user can use a lease that has no owner', async () => {
   const { cluster, leader, as } = await started();
   await cluster.run(leader.leases.grant({ id: LEASE, ttl: 600n }, { caller: MEMBER }));
-  expect([await as('bob').acquire('b'), await as('bob').revoke()]).toEqual(['OK', 'OK']);
+  expect([await as('bob').acquire('b'), await as('bob').revoke()]).toEqual(['ok', 'ok']);
 });
 
 it('lease ownership is enforced through a follower that has not yet applied the LeaseGrant', async () => {

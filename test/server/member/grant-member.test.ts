@@ -1,11 +1,11 @@
 /** Tests grants on a cluster in virtual time: which responses each member gives, and when. */
 import { afterEach, describe, expect, it } from 'vitest';
-import type { QuorateError } from '../../../server/lib/quorate-error.js';
 import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../../server/member/member.js';
 import type { QueuesReply } from '../../../server/member/grant-member.js';
 import { EVERY_NAME } from '../../../server/member/grant-member.js';
 import { rankedNames } from '../../../server/member/grant-ranking.js';
 import { GrantTable } from '../../../server/state/grant/grant-table.js';
+import { codeOf } from '../../harness/error-codes.js';
 import { acquire, release } from '../state/grant-commands.js';
 import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
 
@@ -28,12 +28,6 @@ async function lease(member: RunningMember, id: bigint, seconds = 60): Promise<b
   await cluster.run(member.leases.grant({ id, ttl: BigInt(seconds) }));
   return id;
 }
-
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(
-    () => 'ok',
-    (error: QuorateError) => error.code,
-  );
 
 describe('a server-side lock', () => {
   it('passes to the next waiter on release, with the same fencing token on every member', async () => {

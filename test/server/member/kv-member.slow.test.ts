@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { LIMITS } from '../../../server/node/limits.js';
+import { codeOf } from '../../harness/error-codes.js';
 import { NodeCluster, type RunningMember } from '../node/node-cluster.js';
 import { compact, del, get, getAll, put, txn } from '../node/requests.js';
 
@@ -15,14 +16,6 @@ async function single(): Promise<RunningMember> {
 
 async function writeSome(member: RunningMember, count: number): Promise<void> {
   for (let i = 0; i < count; i += 1) await cluster.run(member.kv.put(put(`k${i % 10}`, `v${i}`)));
-}
-
-/** Resolves with the error code of `work`, or undefined if it succeeds. */
-function codeOf(work: Promise<unknown>): Promise<string | undefined> {
-  return work.then(
-    () => undefined,
-    (error: unknown) => (error instanceof QuorateError ? error.code : `not a QuorateError: ${String(error)}`),
-  );
 }
 
 /** Stalls the member's disk until the returned function is called. */
@@ -126,7 +119,7 @@ describe("KvMember (a member's key-value API)", () => {
     expect(new Set(await Promise.all(reading))).toEqual(new Set(['TIMEOUT']));
     await cluster.start(2n);
     await cluster.untilLeader();
-    expect(await cluster.run(codeOf(kv.put(put('k', 'v'))))).toBeUndefined();
+    expect(await cluster.run(codeOf(kv.put(put('k', 'v'))))).toBe('ok');
   });
 
   it('returns TOO_MANY_REQUESTS beyond the limit of uncommitted bytes', async () => {
@@ -139,8 +132,8 @@ describe("KvMember (a member's key-value API)", () => {
     await cluster.clock.advance(50);
     release();
     expect(await cluster.run(Promise.all(codes))).toEqual([
-      undefined,
-      undefined,
+      'ok',
+      'ok',
       'TOO_MANY_REQUESTS',
       'TOO_MANY_REQUESTS',
       'TOO_MANY_REQUESTS',
@@ -193,7 +186,7 @@ describe('a request deadline', () => {
     await cluster.clock.advance(2 * node.requestTimeoutMs);
     release();
     await cluster.run(write);
-    expect(await cluster.run(read)).toBeUndefined();
+    expect(await cluster.run(read)).toBe('ok');
   });
 
   it('ends a historical read that waits for a stalled disk', async () => {
@@ -211,7 +204,7 @@ describe('a request deadline', () => {
     release();
     await cluster.run(write);
     await cluster.untilLeader();
-    expect(await cluster.run(codeOf(kv.range(get('k1', { revision: 4 }))))).toBeUndefined();
+    expect(await cluster.run(codeOf(kv.range(get('k1', { revision: 4 }))))).toBe('ok');
     expect(node.machine.pin({ main: 4, sub: 0 }).release()).toBeUndefined();
   });
 
@@ -225,7 +218,7 @@ describe('a request deadline', () => {
       return scan(...range);
     };
     expect(await cluster.run(codeOf(kv.admin.hashKv(0, { deadline: cluster.clock.now() + 300 })), 400)).toBe('TIMEOUT');
-    expect(await cluster.run(codeOf(kv.admin.hashKv(0)), 61_000)).toBeUndefined();
+    expect(await cluster.run(codeOf(kv.admin.hashKv(0)), 61_000)).toBe('ok');
     const signal = AbortSignal.abort(new QuorateError('CANCELED'));
     expect(await cluster.run(codeOf(kv.admin.hashKv(0, { signal })), 61_000)).toBe('CANCELED');
   });

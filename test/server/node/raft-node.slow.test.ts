@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { USUAL_BUDGET } from '../../../server/lib/memory-budget.js';
 import { LIMITS } from '../../../server/node/limits.js';
 import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
+import { codeOf } from '../../harness/error-codes.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.js';
 import { compact, del, get, getAll, put, txn } from './requests.js';
 
@@ -23,13 +23,6 @@ async function three(options: ClusterOptions = {}): Promise<Three> {
   const [one, other] = cluster.followers();
   if (one === undefined || other === undefined) throw new Error('no followers');
   return { leader, one, other };
-}
-
-function codeOf(work: Promise<unknown>): Promise<string | undefined> {
-  return work.then(
-    () => undefined,
-    (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
-  );
 }
 
 async function versionOf(member: RunningMember, key: string): Promise<number> {
@@ -282,7 +275,7 @@ describe('in-flight writes during a leader change', () => {
     expect([placed.outcomes, waiting.outcomes]).toEqual([['OUTCOME_UNKNOWN'], ['DEADLINE_EXCEEDED']]);
     expect(await read).toBe('TIMEOUT');
     // Serializable reads need no quorum and still work.
-    expect(await cluster.run(codeOf(leader.kv.range(getAll({ serializable: true }))))).toBeUndefined();
+    expect(await cluster.run(codeOf(leader.kv.range(getAll({ serializable: true }))))).toBe('ok');
     expect(leader.node.queues()).toEqual({ proposals: 0, reads: 0, leases: 0, writes: 0 });
   });
 });

@@ -2,10 +2,10 @@
  * Tests sessions on a cluster: exactly-once writes across leader changes, restarts and snapshots; fresh reads; expiry.
  */
 import { afterEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { SessionWrite, WriteReply } from '../../../server/member/session-member.js';
 import type { Stamp } from '../../../server/state/model/command.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
+import { codeOf } from '../../harness/error-codes.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.js';
 import { compact, get, put, txn } from './requests.js';
 
@@ -33,13 +33,6 @@ function send(member: RunningMember, command: SessionWrite, stamp: Partial<Stamp
 
 function write(member: RunningMember, command: SessionWrite, sequence: number): Promise<WriteReply> {
   return cluster.run(send(member, command, { sequence }));
-}
-
-function codeOf(work: Promise<unknown>): Promise<string | undefined> {
-  return work.then(
-    () => undefined,
-    (error: unknown) => (error instanceof QuorateError ? error.code : `not a QuorateError: ${String(error)}`),
-  );
 }
 
 /** Serializes a reply without the fields that identify the responding member. */
@@ -111,7 +104,7 @@ describe('an exactly-once session write', () => {
     expect(await cluster.run(codeOf(send(leader, put('a', '1'), { sequence: 2 })))).toBe('SEQUENCE_GAP');
     await write(leader, put('a', '1'), 1);
     const settled = send(leader, put('b', '1'), { sequence: 2, settled: 1 });
-    expect(await cluster.run(codeOf(settled))).toBeUndefined();
+    expect(await cluster.run(codeOf(settled))).toBe('ok');
     expect(await cluster.run(codeOf(send(leader, put('a', '1'), { sequence: 1 })))).toBe('SEQUENCE_SETTLED');
     expect(await cluster.run(codeOf(send(leader, put('a', '1'), { session: 9 })))).toBe('SESSION_EXPIRED');
   });
@@ -123,7 +116,7 @@ describe('an exactly-once session write', () => {
     expect(await cluster.run(codeOf(send(leader, keeping, { sequence: 1 })))).toBe('KEY_NOT_FOUND');
     await cluster.run(leader.kv.put(put('a', '1')));
     expect(await cluster.run(codeOf(send(leader, keeping, { sequence: 1 })))).toBe('KEY_NOT_FOUND');
-    expect(await cluster.run(codeOf(send(leader, keeping, { sequence: 2 })))).toBeUndefined();
+    expect(await cluster.run(codeOf(send(leader, keeping, { sequence: 2 })))).toBe('ok');
   });
 
   it('returns the original response if a different command reuses its sequence number', async () => {
@@ -164,7 +157,7 @@ describe('an exactly-once session write', () => {
     const leader = await start(3);
     await register(leader);
     const writes = 60;
-    const send60 = (to: (sequence: number) => RunningMember): Promise<(string | undefined)[]> => {
+    const send60 = (to: (sequence: number) => RunningMember): Promise<string[]> => {
       const sent = Array.from({ length: writes }, (_, place) => {
         const sequence = place + 1;
         return codeOf(send(to(sequence), put('a', String(sequence)), { sequence }));
@@ -178,7 +171,7 @@ describe('an exactly-once session write', () => {
     const next = await cluster.untilLeader();
     const codes = await send60(() => next);
     const { kvs } = await cluster.run(next.kv.range(get('a')));
-    expect(codes.every((code) => code === undefined || code === 'SEQUENCE_GAP')).toBe(true);
+    expect(codes.every((code) => code === 'ok' || code === 'SEQUENCE_GAP')).toBe(true);
     expect(kvs[0]).toMatchObject({ version: writes, value: String(writes) });
   });
 
@@ -210,7 +203,7 @@ describe('an exactly-once session write', () => {
 describe('a client session for exactly-once writes', () => {
   it('rejects a client name longer than 128 bytes', async () => {
     const leader = await start(1);
-    expect(await cluster.run(codeOf(leader.sessions.register('é'.repeat(64))))).toBeUndefined();
+    expect(await cluster.run(codeOf(leader.sessions.register('é'.repeat(64))))).toBe('ok');
     expect(await codeOf(leader.sessions.register('é'.repeat(65)))).toBe('INVALID_SESSION');
   });
 
@@ -265,7 +258,7 @@ describe('a client session for exactly-once writes', () => {
     cluster.heal();
     const next = await cluster.untilLeader();
     await cluster.quiet();
-    expect(await cluster.run(codeOf(send(next, put('a', '1'), { session: id })))).toBeUndefined();
+    expect(await cluster.run(codeOf(send(next, put('a', '1'), { session: id })))).toBe('ok');
   });
 });
 

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
+import { codeOf } from '../../harness/error-codes.js';
 import { NodeCluster, type RunningMember } from './node-cluster.js';
 import { get, getAll, put } from './requests.js';
 
@@ -15,13 +15,6 @@ async function three(): Promise<RunningMember> {
   cluster = new NodeCluster(3);
   await cluster.startAll();
   return cluster.untilLeader();
-}
-
-function codeOf(work: Promise<unknown>): Promise<string | undefined> {
-  return work.then(
-    () => undefined,
-    (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
-  );
 }
 
 describe('graceful shutdown of a leader', () => {
@@ -39,8 +32,8 @@ describe('graceful shutdown of a leader', () => {
     expect(await codeOf(leader.kv.put(put('late', 'v')))).toBe('STOPPED');
     expect(await codeOf(leader.kv.range(get('late')))).toBe('STOPPED');
     await cluster.run(stopped);
-    expect(new Set(await Promise.all([...writes, ...reads]))).toEqual(new Set([undefined]));
-    expect(new Set(await cluster.run(Promise.all(forwarded)))).toEqual(new Set([undefined]));
+    expect(new Set(await Promise.all([...writes, ...reads]))).toEqual(new Set(['ok']));
+    expect(new Set(await cluster.run(Promise.all(forwarded)))).toEqual(new Set(['ok']));
     expect(cluster.clock.now() - before).toBeLessThan(200);
     const { count } = await cluster.run(follower?.kv.range(getAll()) ?? Promise.reject());
     expect(count).toBe(70);
@@ -74,7 +67,7 @@ describe('graceful shutdown of a leader', () => {
     const leader = await cluster.untilLeader();
     const code = codeOf(leader.kv.put(put('k', 'v')));
     await cluster.run(leader.node.stop(), 500);
-    expect(await code).toBeUndefined();
+    expect(await code).toBe('ok');
   });
 });
 
@@ -96,7 +89,7 @@ describe('graceful shutdown of a member', () => {
     held.resolve();
     await cluster.run(Promise.all(both));
     await cluster.run(leader.node.stop());
-    expect(['OUTCOME_UNKNOWN', undefined]).toContain(await cluster.run(write));
+    expect(['OUTCOME_UNKNOWN', 'ok']).toContain(await cluster.run(write));
   });
 
   it('fails pending requests with STOPPED if there is no leader', async () => {
@@ -116,7 +109,7 @@ describe('graceful shutdown of a member', () => {
     const code = codeOf(one.kv.put(put('k', 'v')));
     await cluster.run(one.node.stop());
     // The write was acknowledged, so it was on both disks and survives a power failure of all members.
-    expect(await code).toBeUndefined();
+    expect(await code).toBe('ok');
     cluster.crash(leader.node.id);
     cluster.crash(one.node.id);
     await cluster.startAll();
@@ -212,7 +205,7 @@ describe('a leader whose disk is stuck', () => {
     await cluster.run(next.kv.put(put('after', 'v')));
     held.resolve();
     // The followers had the entries, so the next leader committed them.
-    expect(new Set(await cluster.run(Promise.all(codes)))).toEqual(new Set([undefined]));
+    expect(new Set(await cluster.run(Promise.all(codes)))).toEqual(new Set(['ok']));
     await cluster.quiet();
   });
 

@@ -63,7 +63,7 @@ it.each(methods)(
     const codes = await Promise.all(
       requests
         .filter((fields) => isEncodable(method, fields))
-        .map((fields) => callOn(client, service, method, fields, 1_000).then(() => status.OK, codeOf)),
+        .map((fields) => callOn(client, service, method, fields, 1_000).then(() => status.OK, statusOf)),
     );
     expect(codes).not.toContain(status.INTERNAL);
     const { range } = KVDefinition.methods;
@@ -82,6 +82,6 @@ function isEncodable({ requestType }: Method, fields: Fields): boolean {
   }
 }
 
-function codeOf(error: { readonly code?: unknown }): unknown {
+function statusOf(error: { readonly code?: unknown }): unknown {
   return error.code;
 }

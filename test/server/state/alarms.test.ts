@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { ALARMS_MAX } from '../../../server/state/alarms.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
 import type { Alarm, ChangeAlarmCommand, Command } from '../../../server/state/model/command.js';
-import type { Applied } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
+import { codeOfApplied } from '../../harness/error-codes.js';
 import { compact, del, expire, grant, put, range, revoke, sessionOpen, txn, VOID } from './commands.js';
 import { acquire } from './grant-commands.js';
 import { MachineOnDisk } from './machine-on-disk.js';
@@ -14,7 +14,6 @@ const CORRUPT: Alarm = { member: 2n, type: 'corrupt', isOwn: false };
 
 const raise = (alarm: Alarm): ChangeAlarmCommand => ({ kind: 'changeAlarm', change: 'raise', alarm });
 const clear = (alarm: Alarm): ChangeAlarmCommand => ({ kind: 'changeAlarm', change: 'clear', alarm });
-const codeOf = ({ outcome }: Applied): string => (outcome.ok ? 'ok' : outcome.code);
 
 function machineWith(...alarms: readonly Alarm[]): StateMachine {
   const members = [1n, 2n].map((id) => ({ id, name: '', peerUrls: [], clientUrls: [] }));
@@ -40,11 +39,11 @@ describe('a NOSPACE alarm', () => {
     ['a lock', acquire('a', 7n), 'ok'],
     ['a new user', { kind: 'changeAuth', change: { kind: 'addUser', name: 'u', password: '' } }, 'ok'],
   ])('blocks puts but allows other commands (result $2 for %s)', (_, command, code) => {
-    expect(codeOf(machineWith(FULL).apply(command))).toBe(code);
+    expect(codeOfApplied(machineWith(FULL).apply(command))).toBe(code);
   });
 
   it('does not block lease expiry', () => {
-    expect(codeOf(machineWith(FULL).apply(expire(3, 7n), 3))).toBe('ok');
+    expect(codeOfApplied(machineWith(FULL).apply(expire(3, 7n), 3))).toBe('ok');
   });
 
   it('fails a put with an error that names the member that is out of space', () => {
@@ -55,7 +54,7 @@ describe('a NOSPACE alarm', () => {
   it('causes a NO_SPACE error that the session caches, so a retry fails even after the alarm is cleared', () => {
     const machine = machineWith(FULL);
     const write = (sequence: number, command: Command): string =>
-      codeOf(machine.apply(command, 0, 0, { session: 1, sequence, settled: 0 }));
+      codeOfApplied(machine.apply(command, 0, 0, { session: 1, sequence, settled: 0 }));
     expect([write(1, put('b')), write(2, VOID)]).toEqual(['NO_SPACE', 'ok']);
     machine.apply(clear(FULL));
     expect([write(1, put('b')), write(3, put('b'))]).toEqual(['NO_SPACE', 'ok']);
@@ -73,7 +72,7 @@ describe('a CORRUPT alarm', () => {
     ['a lease revocation', revoke(7n), 'CORRUPT'],
     ['a session', sessionOpen(), 'ok'],
   ])('blocks changes to keys and leases, but not reads or new sessions (result $2 for %s)', (_, command, code) => {
-    expect(codeOf(machineWith(FULL, CORRUPT).apply(command))).toBe(code);
+    expect(codeOfApplied(machineWith(FULL, CORRUPT).apply(command))).toBe(code);
   });
 });
 
@@ -115,7 +114,7 @@ describe('alarms', () => {
     }
     disk.restart();
     expect(listed(disk.machine)).toEqual(['1 noSpace own', '3 noSpace own']);
-    expect(codeOf(disk.apply(put('a')))).toBe('NO_SPACE');
+    expect(codeOfApplied(disk.apply(put('a')))).toBe('NO_SPACE');
   });
 
   it('are limited to 1,000, and raising another one fails with TOO_MANY_ALARMS', () => {
@@ -123,7 +122,7 @@ describe('alarms', () => {
     for (let member = 0n; member < ALARMS_MAX; member += 1n) machine.apply(raise({ ...CORRUPT, member }));
     const { outcome } = machine.apply(raise(FULL));
     expect(outcome).toMatchObject({ code: 'TOO_MANY_ALARMS', detail: 'there are 1000 already' });
-    expect(codeOf(machine.apply(raise({ ...CORRUPT, member: 0n })))).toBe('ok');
+    expect(codeOfApplied(machine.apply(raise({ ...CORRUPT, member: 0n })))).toBe('ok');
   });
 
   it('can be raised by a member but not anonymously when authentication is enabled', () => {
@@ -137,7 +136,7 @@ describe('alarms', () => {
     machine.apply({ kind: 'changeAuth', change: { kind: 'grantRole', user: 'root', role: 'root' } });
     machine.apply(change('enable'));
     expect(machine.auth.isEnabled).toBe(true);
-    expect(codeOf(machine.apply(raise(FULL)))).toBe('USER_EMPTY');
-    expect(codeOf(machine.apply(raise(FULL), 0, 0, undefined, MEMBER))).toBe('ok');
+    expect(codeOfApplied(machine.apply(raise(FULL)))).toBe('USER_EMPTY');
+    expect(codeOfApplied(machine.apply(raise(FULL), 0, 0, undefined, MEMBER))).toBe('ok');
   });
 });

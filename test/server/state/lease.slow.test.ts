@@ -5,6 +5,7 @@ import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../../server/state/lease
 import type { Applied } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
 import { StateRebuild } from '../../../server/state/state-rebuild.js';
+import { codeOfApplied } from '../../harness/error-codes.js';
 import { checkpoint, del, expire, grant, put, revoke, txn } from './commands.js';
 
 const TERM = 4;
@@ -13,10 +14,6 @@ function machineWith(...leases: readonly bigint[]): StateMachine {
   const machine = StateMachine.create({ members: [] });
   for (const id of leases) machine.apply(grant(id, 5000), TERM);
   return machine;
-}
-
-function codeOf({ outcome }: Applied): string {
-  return outcome.ok ? 'ok' : outcome.code;
 }
 
 function deletedKeys({ events }: Applied): string[] {
@@ -32,8 +29,8 @@ describe('a lease', () => {
     expect(applied).toMatchObject({ outcome: { ok: true, result: { kind: 'leaseRevoke' } }, revision: 7 });
     expect(deletedKeys(applied)).toEqual(['a@7.0 leaseRevoked', 'b@7.1 leaseRevoked', '\xff@7.2 leaseRevoked']);
     expect(applied.writes.at(-1)).toEqual({ kind: 'deleteLease', id: 1n });
-    expect(codeOf(machine.apply(revoke(1n), TERM))).toBe('LEASE_NOT_FOUND');
-    expect(codeOf(machine.apply(put('d', '', { lease: 1n }), TERM))).toBe('LEASE_NOT_FOUND');
+    expect(codeOfApplied(machine.apply(revoke(1n), TERM))).toBe('LEASE_NOT_FOUND');
+    expect(codeOfApplied(machine.apply(put('d', '', { lease: 1n }), TERM))).toBe('LEASE_NOT_FOUND');
   });
 
   it('without keys is granted, revoked and expired without a new revision', () => {
@@ -53,7 +50,7 @@ describe('a lease', () => {
     ['TTL NaN', grant(2n, Number.NaN), 'INVALID_LEASE'],
     ['a negative id', grant(-(2n ** 63n)), 'ok'],
   ])('is granted only with a valid, unused ID and a valid TTL (%s: $2)', (_, command, code) => {
-    expect(codeOf(machineWith(1n).apply(command, TERM))).toBe(code);
+    expect(codeOfApplied(machineWith(1n).apply(command, TERM))).toBe(code);
   });
 
   it('detaches a key that is deleted, or overwritten with no lease or another lease', () => {
@@ -70,7 +67,7 @@ describe('a lease', () => {
   it('can be attached in a Txn, and its expiry events have the cause leaseExpired', () => {
     const machine = machineWith(1n);
     const both = machine.apply(txn([put('a', '', { lease: 1n }), txn([put('b', '', { lease: 1n })])]), TERM);
-    expect(codeOf(both)).toBe('ok');
+    expect(codeOfApplied(both)).toBe('ok');
     expect(deletedKeys(machine.apply(txn([del('a')]), TERM))).toEqual(['a@3.0 txn']);
     expect(deletedKeys(machine.apply(expire(TERM, 1n), TERM))).toEqual(['b@4.0 leaseExpired']);
     machine.apply(put('c'), TERM);
@@ -164,13 +161,13 @@ describe('the size limit of a lease', () => {
   it(`rejects a Put or Txn beyond ${LEASE_KEYS_MAX} attached keys`, () => {
     const machine = machineWith(1n);
     for (let i = 0; i < LEASE_KEYS_MAX - 1; i += 1) machine.apply(put(`k${i}`, '', { lease: 1n }), TERM);
-    expect(codeOf(machine.apply(txn([put('x', '', { lease: 1n }), put('y', '', { lease: 1n })]), TERM))).toBe(
+    expect(codeOfApplied(machine.apply(txn([put('x', '', { lease: 1n }), put('y', '', { lease: 1n })]), TERM))).toBe(
       'LEASE_TOO_LARGE',
     );
-    expect(codeOf(machine.apply(put('x', '', { lease: 1n }), TERM))).toBe('ok');
-    expect(codeOf(machine.apply(put('y', '', { lease: 1n }), TERM))).toBe('LEASE_TOO_LARGE');
+    expect(codeOfApplied(machine.apply(put('x', '', { lease: 1n }), TERM))).toBe('ok');
+    expect(codeOfApplied(machine.apply(put('y', '', { lease: 1n }), TERM))).toBe('LEASE_TOO_LARGE');
     // Keys that are already attached to the lease may still be written.
-    expect(codeOf(machine.apply(put('x', 'again', { lease: 1n }), TERM))).toBe('ok');
+    expect(codeOfApplied(machine.apply(put('x', 'again', { lease: 1n }), TERM))).toBe('ok');
     const applied = machine.apply(revoke(1n), TERM);
     expect(applied.events).toHaveLength(LEASE_KEYS_MAX);
     expect(machine.leases.size).toBe(0);
@@ -183,9 +180,9 @@ describe('the size limit of a lease', () => {
     for (let i = 0; i < Math.floor(keys); i += 1) {
       machine.apply(put(`${large}${String(i).padStart(8)}`, '', { lease: 1n }), TERM);
     }
-    expect(codeOf(machine.apply(put(large, '', { lease: 1n }), TERM))).toBe('LEASE_TOO_LARGE');
-    expect(codeOf(machine.apply(put('small', '', { lease: 1n }), TERM))).toBe('ok');
-    expect(codeOf(machine.apply(revoke(1n), TERM))).toBe('ok');
+    expect(codeOfApplied(machine.apply(put(large, '', { lease: 1n }), TERM))).toBe('LEASE_TOO_LARGE');
+    expect(codeOfApplied(machine.apply(put('small', '', { lease: 1n }), TERM))).toBe('ok');
+    expect(codeOfApplied(machine.apply(revoke(1n), TERM))).toBe('ok');
   });
 });
 

@@ -10,6 +10,7 @@ import { seededRandom } from '../../../server/lib/random.js';
 import type { Command, Stamp } from '../../../server/state/model/command.js';
 import type { Applied, CommandOutcome, RangeResult, TxnOpResult } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
+import { codeOfApplied } from '../../harness/error-codes.js';
 import { clusterTime, compact, put, range, sessionOpen, txn, VOID } from './commands.js';
 import { KvGenerator } from './kv-generator.js';
 import { MachineOnDisk, opened } from './machine-on-disk.js';
@@ -97,7 +98,7 @@ class Run {
       return;
     }
     deepStrictEqual([applied.events, this.real.machine.revision], [[], revisionBefore], 'it was applied again');
-    if (verdict.kind === 'refused') deepStrictEqual(codeOf(applied.outcome), verdict.code);
+    if (verdict.kind === 'refused') deepStrictEqual(codeOfApplied(applied), verdict.code);
     else this.checkAgain(applied, verdict.answer);
   }
 
@@ -110,7 +111,7 @@ class Run {
     deepStrictEqual([applied.isReplay, applied.revision], [true, expected.revision]);
     const lowest = Math.min(...pendingOf(expected.outcome).map(({ at }) => at.main));
     const { compactedRevision } = this.real.machine;
-    if (codeOf(applied.outcome) === 'REPLY_TOO_OLD') {
+    if (codeOfApplied(applied) === 'REPLY_TOO_OLD') {
       deepStrictEqual(lowest <= compactedRevision, true, 'a reply is called too old that is not');
       this.count('too old');
       return;
@@ -213,10 +214,6 @@ function kvCommand(generator: KvGenerator): Command {
 
 function voided({ revision }: StateMachine): Applied {
   return { outcome: { ok: true, result: { kind: 'void' } }, revision, events: [], writes: [] };
-}
-
-function codeOf(outcome: CommandOutcome): string {
-  return outcome.ok ? 'ok' : outcome.code;
 }
 
 function pendingOf(outcome: CommandOutcome): Extract<TxnOpResult, { kind: 'range' }>[] {

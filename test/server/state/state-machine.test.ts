@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Command } from '../../../server/state/model/command.js';
 import type { Applied, TxnOpResult } from '../../../server/state/model/result.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
+import { codeOfApplied } from '../../harness/error-codes.js';
 import { compact, del, kv, put, range, unknownCommand, txn } from './commands.js';
 import { MachineOnDisk } from './machine-on-disk.js';
 
@@ -10,10 +11,6 @@ function machineAfter(...commands: Command[]): MachineOnDisk {
   const real = new MachineOnDisk();
   for (const command of commands) expect(real.apply(command).outcome).toMatchObject({ ok: true });
   return real;
-}
-
-function codeOf({ outcome }: Applied): string {
-  return outcome.ok ? 'ok' : outcome.code;
 }
 
 function resultsOf({ outcome }: Applied): readonly TxnOpResult[] {
@@ -65,7 +62,7 @@ describe('StateMachine Put', () => {
   ])('rejects an invalid request and changes nothing: a put %s', (_, command, code) => {
     const real = machineAfter(put('a', '1'), put('gone'), del('gone'));
     const applied = real.apply(command);
-    expect(codeOf(applied)).toBe(code);
+    expect(codeOfApplied(applied)).toBe(code);
     expect({ ...applied, outcome: undefined }).toEqual({ outcome: undefined, revision: 4, events: [], writes: [] });
     expect(real.range(range('\0', '\0')).kvs).toEqual([kv('a', '1', 2, 2, 1)]);
   });
@@ -196,7 +193,7 @@ describe('StateMachine Txn', () => {
     const real = machineAfter(put('a', '1'), put('m', '2'), compact(3));
     const before = real.hash();
     const applied = real.apply(command);
-    expect(codeOf(applied)).toBe(code);
+    expect(codeOfApplied(applied)).toBe(code);
     expect({ ...applied, outcome: undefined }).toEqual({ outcome: undefined, revision: 3, events: [], writes: [] });
     expect(real.hash()).toBe(before);
   });
@@ -211,15 +208,15 @@ describe('StateMachine Txn', () => {
     ['ignoreValue on a key outside the deleted range', txn([del('b', '\0'), put('a', '', { ignoreValue: true })])],
   ])('passes validation and succeeds with %s', (_, command) => {
     const real = machineAfter(put('a', '1'), put('m', '2'), compact(3));
-    expect(codeOf(real.apply(command))).toBe('ok');
+    expect(codeOfApplied(real.apply(command))).toBe('ok');
   });
 
   it('treats a Range at revision -1 as valid in a never-compacted store, and as COMPACTED after a compaction', () => {
     const real = machineAfter(put('a'));
-    expect(codeOf(real.apply(txn([range('a', '', { revision: -1 })])))).toBe('ok');
-    expect(codeOf(real.apply(txn([range('a', '', { revision: -2 })])))).toBe('COMPACTED');
+    expect(codeOfApplied(real.apply(txn([range('a', '', { revision: -1 })])))).toBe('ok');
+    expect(codeOfApplied(real.apply(txn([range('a', '', { revision: -2 })])))).toBe('COMPACTED');
     real.apply(compact(0));
-    expect(codeOf(real.apply(txn([range('a', '', { revision: -1 })])))).toBe('COMPACTED');
+    expect(codeOfApplied(real.apply(txn([range('a', '', { revision: -1 })])))).toBe('COMPACTED');
   });
 
   it('serves a read-only transaction outside the Raft log, with the same validation', () => {
@@ -239,8 +236,8 @@ describe('StateMachine Txn', () => {
       events: [],
       writes: [],
     });
-    expect(codeOf(real.machine.readTxn(txn([range('a', '', { revision: 3 })])))).toBe('FUTURE_REVISION');
-    expect(codeOf(real.machine.readTxn(txn([range('')])))).toBe('EMPTY_KEY');
+    expect(codeOfApplied(real.machine.readTxn(txn([range('a', '', { revision: 3 })])))).toBe('FUTURE_REVISION');
+    expect(codeOfApplied(real.machine.readTxn(txn([range('')])))).toBe('EMPTY_KEY');
     expect(() => real.machine.readTxn(txn([put('a')]))).toThrow(/writes/);
   });
 });
@@ -261,7 +258,7 @@ describe('StateMachine Compact', () => {
     (earlier, revision, code) => {
       const real = machineAfter(put('a'), put('a'), ...earlier.map(compact));
       const applied = real.apply(compact(revision));
-      expect([codeOf(applied), applied.revision]).toEqual([code, 3]);
+      expect([codeOfApplied(applied), applied.revision]).toEqual([code, 3]);
       expect(applied.writes).toEqual(code === 'ok' ? [{ kind: 'compacted', revision }] : []);
       expect(real.machine.compactedRevision).toBe(code === 'ok' ? revision : (earlier[0] ?? -1));
     },
@@ -299,7 +296,7 @@ describe('StateMachine.apply', () => {
     const real = machineAfter(put('a'));
     const twin = machineAfter(put('a'));
     const applied = real.apply(command);
-    expect(codeOf(applied)).toBe(code);
+    expect(codeOfApplied(applied)).toBe(code);
     expect(twin.apply(command)).toEqual(applied);
   });
 });

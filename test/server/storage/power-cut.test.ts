@@ -7,6 +7,7 @@ import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js
 import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import type { MemberStore } from '../../../server/storage/member-store.js';
+import { codeOfError } from '../../harness/error-codes.js';
 import {
   allChunks,
   applied,
@@ -227,12 +228,7 @@ describe('a power failure at every crash point of the first startup', () => {
       });
       const again = new MemoryIdentityFile(identityFile.text);
       const opening = openStore(new MemoryEngine(disk.crash({ hooks: {} })), { identityFile: again, memberId: 5n });
-      taken.push(
-        await opening.then(
-          () => 'taken',
-          (error: unknown) => codeOf(error),
-        ),
-      );
+      taken.push(await opening.then(() => 'taken', codeOfError));
     }
     expect(taken).toEqual([
       ...['taken', 'taken', 'taken', 'taken'],
@@ -240,10 +236,6 @@ describe('a power failure at every crash point of the first startup', () => {
     ]);
   });
 });
-
-function codeOf(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : String(error);
-}
 
 function withoutBigints(_: string, value: unknown): unknown {
   return typeof value === 'bigint' ? value.toString() : value;

@@ -1,10 +1,11 @@
 /** Starts and closes the processes of a program. Each process runs all services. */
 import type { Client } from '../../../client/index.js';
+import { codeOfError } from '../../harness/error-codes.js';
 import { runCallback } from './callback.js';
 import { checkDrain, checkRejection, checkResolution, checkWait, type Invocation, TIMEOUT_SLACK_MS } from './checks.js';
 import { mayBeLate, mayStayOpenMs } from './exceptions.js';
 import { recipeOf } from './recipes.js';
-import { type App, codeOf, OwnError, type ServiceRun, type World } from './world.js';
+import { type App, OwnError, type ServiceRun, type World } from './world.js';
 
 const RETRY_MS = 2_500;
 const CLOSE_TIMEOUT_MS = 5_000;
@@ -50,7 +51,7 @@ async function serve(world: World, app: App, service: ServiceRun): Promise<void>
     } catch (error) {
       world.cluster.note(`${app.name}: ${service.name} rejects with ${String(error)}`);
       const isOwnFailure = error instanceof OwnError || invocation.calls.at(-1)?.isSuperseded;
-      if (app.stoppedAt === undefined && !isOwnFailure) service.rejections.add(codeOf(error));
+      if (app.stoppedAt === undefined && !isOwnFailure) service.rejections.add(codeOfError(error));
       checkRejection(world, invocation, error);
     }
     app.pending.delete(service);

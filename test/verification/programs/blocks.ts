@@ -1,6 +1,7 @@
 /** The `block` fault: a callback sends a write, and its process then stops for longer than the call timeout. */
+import { codeOfError } from '../../harness/error-codes.js';
 import { type Fault, type Service, uses } from './plan.js';
-import { type Call, codeOf, type World } from './world.js';
+import { type Call, type World } from './world.js';
 
 /** Selects the service whose next callback step starts the block. */
 export function prepareBlock(world: World, { ms, target }: Fault): void {
@@ -25,7 +26,7 @@ export async function writeInBlock(world: World, call: Call, ms: number): Promis
   world.cluster.pause(app.name);
   world.operator.clock.setTimer(() => world.cluster.resume(app.name), ms);
   await write.catch((error: unknown) => {
-    call.hasTimedOutInBlock = codeOf(error) === 'DEADLINE_EXCEEDED';
+    call.hasTimedOutInBlock = codeOfError(error) === 'DEADLINE_EXCEEDED';
     throw error;
   });
 }

@@ -1,4 +1,5 @@
 /** The callback of every recipe: it acts out a behavior, and records what happens. */
+import { codeOfError } from '../../harness/error-codes.js';
 import { takeDueBlock, writeInBlock } from './blocks.js';
 import { checkLoss, checkOwnership, checkStart, type Invocation } from './checks.js';
 import { closeAfterWork, registerCloser } from './closers.js';
@@ -8,7 +9,7 @@ import { type Behavior, RECORDED, uses } from './plan.js';
 import { quitsNow, seesStop } from './quits.js';
 import { checkProgress, checkStall, hangsForGood, reportProgress } from './stalls.js';
 import { runNested, takeStep } from './steps.js';
-import { type Call, callsFor, codeOf, OwnError, type Work, type World } from './world.js';
+import { type Call, callsFor, OwnError, type Work, type World } from './world.js';
 
 const STEP_MS = 2_000;
 const CALM: Behavior = { ms: 0, obeys: 'stopSignal' };
@@ -61,13 +62,13 @@ async function record(world: World, call: Call, behavior: Behavior): Promise<num
     return hasQuit ? undefined : service.calls.indexOf(call);
   } catch (error) {
     call.error = error;
-    call.hasTimedOutConnected = codeOf(error) === 'DEADLINE_EXCEEDED' && app.client.state === 'connected';
+    call.hasTimedOutConnected = codeOfError(error) === 'DEADLINE_EXCEEDED' && app.client.state === 'connected';
     if (error instanceof TypeError) world.report('type-error', service, error.stack);
     throw error;
   } finally {
     call.endedAt = world.now;
     lost.removeEventListener('abort', onLost);
-    const end = call.error ? codeOf(call.error) : call.isFinished ? 'finished' : 'unfinished';
+    const end = call.error ? codeOfError(call.error) : call.isFinished ? 'finished' : 'unfinished';
     world.cluster.note(
       `${app.name} ends ${service.name}/${call.item}: ${end} (${app.client.state}${lost.aborted ? ', aborted' : ''})`,
     );

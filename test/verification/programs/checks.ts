@@ -1,4 +1,5 @@
 /** The rules of the recipe contract that are checked while a program runs. */
+import { codeOfError } from '../../harness/error-codes.js';
 import * as allowed from './exceptions.js';
 import { checkPredecessors } from './ended-runs.js';
 import { checkGroupOrder, checkLimit } from './groups.js';
@@ -9,7 +10,6 @@ import {
   type App,
   type Call,
   callsFor,
-  codeOf,
   hasSuccessor,
   isHeld,
   resourceOf,
@@ -110,7 +110,7 @@ export function checkOnceResult(world: World, service: ServiceRun, key: number, 
 
 export function checkRejection(world: World, { app, service, calls }: Invocation, error: unknown): void {
   const { isQuorateError } = world.product;
-  const code = codeOf(error);
+  const code = codeOfError(error);
   const report = (check: string): void => world.report(`${check}:${code}`, service, String(error));
   const last = calls.at(-1);
   if (isQuorateError(error) ? code === 'INVALID_ARGUMENT' : !['OwnError', 'AbortError'].includes(code))

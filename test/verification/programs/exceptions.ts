@@ -2,8 +2,9 @@
  * The cases in which a check does not apply. Each quotes its section of contributing/recipe-contract.md,
  * and a test compares the quotes with that page.
  */
+import { codeOfError } from '../../harness/error-codes.js';
 import { hasFault, LONG_GRACE_MS, type Plan, type Service } from './plan.js';
-import { type App, type Call, codeOf, OwnError, type World } from './world.js';
+import { type App, type Call, OwnError, type World } from './world.js';
 
 /** Contract, Signals: "After a steal, a forced release or a revocation, the successor can start before `signal` aborts." */
 export function mayBeEvicted(plan: Plan, { options }: Service): boolean {
@@ -66,7 +67,7 @@ export function mayRunBeside(plan: Plan, earlier: Call, now: number): boolean {
 
 /** Contract, Timeouts during an outage: "The call then rejects with `DEADLINE_EXCEEDED` or `CANCELED`." */
 export function isOwnTimeout({ options }: Service, error: unknown): boolean {
-  return options.timeout !== undefined && codeOf(error) === 'DEADLINE_EXCEEDED';
+  return options.timeout !== undefined && codeOfError(error) === 'DEADLINE_EXCEEDED';
 }
 
 /**
@@ -74,7 +75,7 @@ export function isOwnTimeout({ options }: Service, error: unknown): boolean {
  * Contract, Outcome of an error: "If the callback throws, a lock's `run`, `once`, `lead` and `consume` reject with that error."
  */
 export function isCallbackFailure(error: unknown): boolean {
-  return error instanceof OwnError || codeOf(error) === 'TERM_OVERRUN';
+  return error instanceof OwnError || codeOfError(error) === 'TERM_OVERRUN';
 }
 
 /** Contract, Work during an outage: "Without `outageGrace` or `restart`, `lead` rejects if a call times out in its callback before the term is lost." */
@@ -82,7 +83,7 @@ export function mayLeaveElection({ recipe, options }: Service, error: unknown): 
   return (
     recipe === 'lead' &&
     options.outageGrace === undefined &&
-    ['DEADLINE_EXCEEDED', 'UNAVAILABLE'].includes(codeOf(error))
+    ['DEADLINE_EXCEEDED', 'UNAVAILABLE'].includes(codeOfError(error))
   );
 }
 

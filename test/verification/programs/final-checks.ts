@@ -1,4 +1,5 @@
 /** The checks after the faults: every service recovers, the cluster's records are true, and `close` leaves nothing. */
+import { codeOfError } from '../../harness/error-codes.js';
 import { checkSignalsAborted } from './ended-runs.js';
 import * as allowed from './exceptions.js';
 import { leasesOf } from './faults.js';
@@ -8,7 +9,7 @@ import { runsCurrentItems } from './items.js';
 import { cronItem, PARTITIONS } from './recipes.js';
 import { checkCompletedJobs, hasRunLatestDueTimes, itemOfJob } from './schedules.js';
 import { hangsForGood } from './stalls.js';
-import { type App, type Call, callsFor, codeOf, isDone, isHeld, type ServiceRun, type World } from './world.js';
+import { type App, type Call, callsFor, isDone, isHeld, type ServiceRun, type World } from './world.js';
 
 const POLL_MS = 2_000;
 const RECOVERY_MS_MAX = 120_000;
@@ -56,7 +57,7 @@ export async function checkShutdown(world: World): Promise<void> {
 function refusesCalls({ client }: App): Promise<boolean> {
   return client.kv.get(APPROVAL_KEY).then(
     () => false,
-    (error: unknown) => codeOf(error) === 'CLOSED',
+    (error: unknown) => codeOfError(error) === 'CLOSED',
   );
 }
 
@@ -113,7 +114,7 @@ async function checkDeadLetters(world: World, service: ServiceRun): Promise<void
     service.deadLetters.add(item);
     const calls = callsFor(service, item);
     if (!calls.some((call) => allowed.isFailureOfWork(call, world.now)))
-      world.report(`healthy-job-dead:${codeOf(calls.at(-1)?.error)}`, service, `job ${id}: ${error}`);
+      world.report(`healthy-job-dead:${codeOfError(calls.at(-1)?.error)}`, service, `job ${id}: ${error}`);
     if (mayBeBlocked(service)) await queue.deleteDeadLetter(id);
   }
 }

@@ -1,5 +1,6 @@
 /** Runs a plan on a test cluster. */
 import { setImmediate } from 'node:timers/promises';
+import { codeOfError } from '../../harness/error-codes.js';
 import { startApp } from './app.js';
 import { applyFaults } from './faults.js';
 import { checkRecovery, checkShutdown } from './final-checks.js';
@@ -9,7 +10,7 @@ import { addFirstItems } from './items.js';
 import { type Plan, STARTS_AT } from './plan.js';
 import type { Product } from './product.js';
 import { addFirstSchedules } from './schedules.js';
-import { codeOf, type Finding, World } from './world.js';
+import { type Finding, World } from './world.js';
 
 const FIRST_INPUTS = 6;
 /** Callbacks keep their behaviors for this long after the last fault, while the clients reconnect. */
@@ -31,7 +32,7 @@ export async function runPlan(product: Product, plan: Plan): Promise<Result> {
   });
   const world = new World(product, plan, cluster, await cluster.connect('operator'));
   const reportAs = (check: string) => (error: unknown) =>
-    world.report(`${check}:${codeOf(error)}`, undefined, Object(error).stack);
+    world.report(`${check}:${codeOfError(error)}`, undefined, Object(error).stack);
   const onUnhandled = reportAs('unhandled-rejection');
   process.on('unhandledRejection', onUnhandled);
   try {

@@ -1,8 +1,9 @@
 /** The schedules of a queue, their edits during a program, and the checks of the jobs that they add. */
 import type { Revision, Timing } from '../../../client/index.js';
+import { codeOfError } from '../../harness/error-codes.js';
 import { FIRST_SCHEDULED_ITEM, queueOf, WRITE } from './inputs.js';
 import { type Fault, STARTS_AT } from './plan.js';
-import { callsFor, codeOf, isDone, type ServiceRun, type World } from './world.js';
+import { callsFor, isDone, type ServiceRun, type World } from './world.js';
 
 /** The schedules from `FIRST_SCHEDULES` on exist only after an edit. */
 const FIRST_SCHEDULES = 2;
@@ -32,7 +33,7 @@ export async function addFirstSchedules(world: World): Promise<void> {
   for (const service of world.services.filter(({ hasSchedules }) => hasSchedules)) {
     const { revision } = await world.operator.kv.put('schedules-start', '');
     watchJobs(world, service, revision).catch((error: unknown) => {
-      if (!world.isEnding) world.report(`exception:${codeOf(error)}`, service, String(error));
+      if (!world.isEnding) world.report(`exception:${codeOfError(error)}`, service, String(error));
     });
     for (let index = 0; index < FIRST_SCHEDULES; index += 1) await store(world, service, index, index, 0);
   }

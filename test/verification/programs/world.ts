@@ -210,8 +210,3 @@ export function hasSuccessor(call: Call): boolean {
   const resource = resourceOf(call);
   return call.service.calls.some((one) => one.owner.token > call.owner.token && resourceOf(one) === resource);
 }
-
-export function codeOf(error: unknown): string {
-  const { code, name } = Object(error);
-  return typeof code === 'string' ? code : String(name);
-}

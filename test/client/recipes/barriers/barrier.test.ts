@@ -1,16 +1,12 @@
 /** Tests barriers and latches against an in-process member. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect, isQuorateError } from '../../../../client/index.js';
+import { type Client, connect } from '../../../../client/index.js';
 import { type RunningServer, startServer } from '../../../../server/index.js';
+import { codeOf } from '../../../harness/error-codes.js';
 
 let server: RunningServer;
 let clients: readonly Client[];
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(
-    () => 'ok',
-    (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
-  );
 
 beforeAll(async () => {
   server = await startServer({ dataDir: ':memory:' });

@@ -14,12 +14,13 @@ import { Admission } from '../../../../client/recipes/runtime/admission.js';
 import { Election } from '../../../../client/recipes/elections/election.js';
 import { RunningTasks } from '../../../../client/recipes/supervision/running-tasks.js';
 import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
-import { isQuorateError, QuorateError } from '../../../../client/index.js';
+import { QuorateError } from '../../../../client/index.js';
 import { TokenMonitor } from '../../../../client/core/token-monitor.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import type { AcquireResponse } from '../../../../client/wire/grant-wire.js';
 import type { Request } from '../../../../client/wire/request.js';
 import { seededRandom } from '../../../../server/lib/random.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
 const LATENCY_MS = 1;
@@ -105,12 +106,6 @@ function lease(): Lease {
     giveUp: async () => undefined,
   } as unknown as Lease;
 }
-
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(
-    () => 'ok',
-    (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
-  );
 
 describe('an election candidate that is repeatedly dropped from the wait queue', () => {
   it('retries with jittered exponential backoff of at most a second', async () => {

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect, fence, isQuorateError, type Mutex, put } from '../../../../client/index.js';
 import { type RunningServer, startServer } from '../../../../server/index.js';
-import { codeOf, ServerGrants } from './server-grants.js';
+import { codeOf } from '../../../harness/error-codes.js';
+import { ServerGrants } from './server-grants.js';
 import { runs } from '../../../harness/seed.js';
 
 const KEEP_MS = 60_000;

@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, type Grant, isQuorateError } from '../../../../client/index.js';
 import { type Random, seededRandom } from '../../../../server/lib/random.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { runs } from '../../../harness/seed.js';
 import type { TestCluster } from '../../../../testing/index.js';
 import { startCluster } from '../../fixture.js';
@@ -132,11 +133,6 @@ describe('revoking the lease of a lock waiter', longTimeout, () => {
     const setup = await setUp(99);
     const { cluster, clients, random } = setup;
     const [one, two, three] = clients as [Client, Client, Client];
-    const codeOf = (work: Promise<unknown>): Promise<string> =>
-      work.then(
-        () => 'granted',
-        (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
-      );
     for (let trial = 0; trial < REVOCATIONS; trial += 1) {
       const name = `m${trial % 5}`;
       const holder = await one.mutex(name).acquire();

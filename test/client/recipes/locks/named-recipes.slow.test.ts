@@ -4,8 +4,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { type Client, connect, fence, get, put } from '../../../../client/index.js';
 import { type Clock, systemClock } from '../../../../client/lib/clock.js';
 import { type RunningServer, startServer } from '../../../../server/index.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { CountingClock } from '../../counting-clock.js';
-import { codeOf, ServerGrants } from './server-grants.js';
+import { ServerGrants } from './server-grants.js';
 
 let server: RunningServer;
 let grants: ServerGrants;

@@ -8,8 +8,9 @@ import { Grant } from '../../../../client/recipes/locks/grant.js';
 import { type ReleaseDeps, releaseAbandoned } from '../../../../client/recipes/locks/release.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import type { LeaseUse } from '../../../../client/recipes/runtime/lease-pool.js';
-import { type ErrorCode, isQuorateError, QuorateError } from '../../../../client/index.js';
+import { type ErrorCode, QuorateError } from '../../../../client/index.js';
 import { seededRandom } from '../../../../server/lib/random.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
 type Answer = ErrorCode | boolean;
@@ -72,12 +73,10 @@ class Setup {
   }
 }
 
-const codeOf = (error: unknown): string => (isQuorateError(error) ? error.code : String(error));
-
 describe('releasing a lock', () => {
   it('is retried with backoff in the background after release() times out', async () => {
     const setup = new Setup('DEADLINE_EXCEEDED', 'DEADLINE_EXCEEDED', 'SESSION_EXPIRED', true);
-    expect(await setup.grant().release({ timeout: 1 }).catch(codeOf)).toBe('DEADLINE_EXCEEDED');
+    expect(await codeOf(setup.grant().release({ timeout: 1 }))).toBe('DEADLINE_EXCEEDED');
     // The retry comes after a short backoff, not immediately.
     await setup.clock.advance(0);
     expect(setup.releases).toBeLessThan(4);

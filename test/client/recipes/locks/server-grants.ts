@@ -6,7 +6,6 @@ import {
   GrantForceRequest,
   type GrantQueue,
 } from '@quorate/proto/quorate/v1/coordination.js';
-import { isQuorateError } from '../../../../client/index.js';
 import type { RunningServer } from '../../../../server/index.js';
 
 export class ServerGrants {
@@ -54,9 +53,3 @@ export class ServerGrants {
     });
   }
 }
-
-export const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(
-    () => 'ok',
-    (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
-  );

@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Lease, Leases } from '../../../../client/api/lease.js';
 import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
-import { isQuorateError, QuorateError } from '../../../../client/index.js';
+import { QuorateError } from '../../../../client/index.js';
 import { seededRandom } from '../../../../server/lib/random.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
 class Setup {
@@ -34,12 +35,6 @@ class Setup {
     return { state: 'held', assertAlive: () => undefined, giveUp, discard: giveUp } as unknown as Lease;
   };
 }
-
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(
-    () => 'ok',
-    (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
-  );
 
 describe('LeasePool (shares leases among the locks of a client)', () => {
   it('shares one LeaseGrant request among callers, each with its own timeout', async () => {

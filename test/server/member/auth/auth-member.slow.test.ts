@@ -1,6 +1,6 @@
 /** Tests authentication on a cluster: permissions on every member, and how long a login stays valid. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
+import type { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Credentials } from '../../../../server/member/auth/auth-member.js';
 import { ConsoleLogins } from '../../../../server/member/auth/console-logins.js';
 import { TokenSharing } from '../../../../server/member/auth/token-sharing.js';
@@ -10,6 +10,7 @@ import { nodeSecrets } from '../../../../server/secrets/node-secrets.js';
 import { type Caller, NOBODY } from '../../../../server/state/model/caller.js';
 import type { AuthChange } from '../../../../server/state/model/command.js';
 import { keyQuery } from '../../../../server/state/key-query.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { put, txn } from '../../node/requests.js';
 import { acquire } from '../../state/grant-commands.js';
@@ -19,14 +20,6 @@ let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
 const withToken = (token: string): Credentials => ({ token, certificateName: () => undefined, address: () => 'h:1' });
-
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  cluster.run(
-    work.then(
-      () => 'done',
-      (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
-    ),
-  );
 
 async function login(member: RunningMember, name: string, password = `${name}'s`): Promise<Caller> {
   const { token } = await cluster.run(member.auth.authenticate({ name, password, address: 'h:1' }));
@@ -58,23 +51,23 @@ describe('an authenticated user', () => {
     const { leader, follower } = await startCluster();
     for (const member of [leader, follower]) {
       const alice = { caller: await login(member, 'alice') };
-      expect(await codeOf(member.kv.put(put('a1', 'v'), alice))).toBe('done');
-      expect(await codeOf(member.kv.put(put('b', 'v'), alice))).toBe('PERMISSION_DENIED');
-      expect(await codeOf(member.kv.range(keyQuery('a1'), alice))).toBe('done');
-      expect(await codeOf(member.kv.range(keyQuery('b'), alice))).toBe('PERMISSION_DENIED');
-      expect(await codeOf(member.kv.range(keyQuery('a1')))).toBe('USER_EMPTY');
-      expect(await codeOf(member.kv.put(put('a1', 'v')))).toBe('USER_EMPTY');
+      expect(await cluster.run(codeOf(member.kv.put(put('a1', 'v'), alice)))).toBe('ok');
+      expect(await cluster.run(codeOf(member.kv.put(put('b', 'v'), alice)))).toBe('PERMISSION_DENIED');
+      expect(await cluster.run(codeOf(member.kv.range(keyQuery('a1'), alice)))).toBe('ok');
+      expect(await cluster.run(codeOf(member.kv.range(keyQuery('b'), alice)))).toBe('PERMISSION_DENIED');
+      expect(await cluster.run(codeOf(member.kv.range(keyQuery('a1'))))).toBe('USER_EMPTY');
+      expect(await cluster.run(codeOf(member.kv.put(put('a1', 'v'))))).toBe('USER_EMPTY');
     }
   });
 
   it('can use a newly granted role on a follower immediately', async () => {
     const { leader, follower, root } = await startCluster();
     const bob = { caller: await login(follower, 'bob') };
-    expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('PERMISSION_DENIED');
+    expect(await cluster.run(codeOf(follower.kv.put(put('a1', 'v'), bob)))).toBe('PERMISSION_DENIED');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'as' }, { caller: root });
     await cluster.run(granted);
     // A client that has seen the change acknowledged uses it on another member at once.
-    expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('done');
+    expect(await cluster.run(codeOf(follower.kv.put(put('a1', 'v'), bob)))).toBe('ok');
   });
 
   it('gets PERMISSION_DENIED if the revocation of its role precedes its write in the Raft log', async () => {
@@ -123,9 +116,9 @@ describe('an authenticated user', () => {
     await cluster.quiet();
     expect(ends).toEqual(['INVALID_AUTH_TOKEN']);
     expect(() => follower.auth.callerOf(withToken(token))).toThrow('INVALID_AUTH_TOKEN');
-    expect(await codeOf(follower.kv.put(put('a1', 'v'), { caller: alice }))).toBe('INVALID_AUTH_TOKEN');
+    expect(await cluster.run(codeOf(follower.kv.put(put('a1', 'v'), { caller: alice })))).toBe('INVALID_AUTH_TOKEN');
     const old = { name: 'alice', password: "alice's", address: 'h:1' };
-    expect(await codeOf(follower.auth.authenticate(old))).toBe('AUTHENTICATION_FAILED');
+    expect(await cluster.run(codeOf(follower.auth.authenticate(old)))).toBe('AUTHENTICATION_FAILED');
   });
 
   it('cannot bypass permissions through transactions, leases or locks', async () => {
@@ -153,7 +146,7 @@ describe('an authenticated user', () => {
       leader.auth.names('users', alice),
       leader.auth.change({ kind: 'grantRole', user: 'alice', role: 'root' }, alice),
     ];
-    expect(await Promise.all(refused.map(codeOf))).toEqual(refused.map(() => 'PERMISSION_DENIED'));
+    expect(await cluster.run(Promise.all(refused.map(codeOf)))).toEqual(refused.map(() => 'PERMISSION_DENIED'));
     const details = await Promise.all(refused.map((work) => work.catch(({ detail }: QuorateError) => detail)));
     expect(details).toEqual(refused.map(() => expect.stringMatching(/^the user "alice" /)));
     expect(details[0]).toMatch(/may not write all keys of the lease \w{16}$/);
@@ -180,7 +173,7 @@ describe('an auth token', () => {
     await cluster.quiet();
     for (const member of [next, ...cluster.followers()]) {
       const alice = { caller: member.auth.callerOf(withToken(token)) };
-      expect(await codeOf(member.kv.put(put('a1', 'v'), alice))).toBe('done');
+      expect(await cluster.run(codeOf(member.kv.put(put('a1', 'v'), alice)))).toBe('ok');
     }
   });
 
@@ -282,13 +275,17 @@ describe('the rate limit for failed logins', () => {
     const wrong = { name: 'alice', password: 'guess', address: 'h:1' };
     for (let tries = 0; tries < 20; tries += 1) {
       const guess = { ...wrong, password: `guess ${tries}` };
-      expect(await codeOf(leader.auth.authenticate(guess))).toBe('AUTHENTICATION_FAILED');
+      expect(await cluster.run(codeOf(leader.auth.authenticate(guess)))).toBe('AUTHENTICATION_FAILED');
     }
-    expect(await codeOf(leader.auth.authenticate({ ...wrong, address: 'h:2' }))).toBe('TOO_MANY_REQUESTS');
-    expect(await codeOf(leader.auth.authenticate({ ...wrong, address: 'other:1' }))).toBe('AUTHENTICATION_FAILED');
-    expect(await codeOf(leader.auth.authenticate({ ...wrong, name: 'nobody' }))).toBe('AUTHENTICATION_FAILED');
+    expect(await cluster.run(codeOf(leader.auth.authenticate({ ...wrong, address: 'h:2' })))).toBe('TOO_MANY_REQUESTS');
+    expect(await cluster.run(codeOf(leader.auth.authenticate({ ...wrong, address: 'other:1' })))).toBe(
+      'AUTHENTICATION_FAILED',
+    );
+    expect(await cluster.run(codeOf(leader.auth.authenticate({ ...wrong, name: 'nobody' })))).toBe(
+      'AUTHENTICATION_FAILED',
+    );
     await cluster.clock.advance(61_000);
-    expect(await codeOf(leader.auth.authenticate(wrong))).toBe('AUTHENTICATION_FAILED');
+    expect(await cluster.run(codeOf(leader.auth.authenticate(wrong)))).toBe('AUTHENTICATION_FAILED');
   });
 
   it('does not lock out the new password while a client keeps retrying the old one', async () => {
@@ -297,9 +294,9 @@ describe('the rate limit for failed logins', () => {
     await cluster.run(leader.auth.changePassword(change, { caller: root }));
     const former = { name: 'alice', password: "alice's", address: 'h:1' };
     for (let tries = 0; tries < 30; tries += 1) {
-      expect(await codeOf(leader.auth.authenticate(former))).toBe('AUTHENTICATION_FAILED');
+      expect(await cluster.run(codeOf(leader.auth.authenticate(former)))).toBe('AUTHENTICATION_FAILED');
     }
-    expect(await codeOf(leader.auth.authenticate({ ...former, password: 'new' }))).toBe('done');
+    expect(await cluster.run(codeOf(leader.auth.authenticate({ ...former, password: 'new' })))).toBe('ok');
   });
 
   it('also applies to concurrent attempts', async () => {
@@ -307,7 +304,7 @@ describe('the rate limit for failed logins', () => {
     const guesses = Array.from({ length: 200 }, (_, number) =>
       leader.auth.authenticate({ name: 'alice', password: `guess ${number}`, address: 'h:1' }),
     );
-    const codes = await Promise.all(guesses.map(codeOf));
+    const codes = await cluster.run(Promise.all(guesses.map(codeOf)));
     const verified = codes.filter((code) => code === 'AUTHENTICATION_FAILED').length;
     // Two passwords are checked concurrently, so one extra check can slip past the limit.
     expect([verified === 20 || verified === 21, new Set(codes).size]).toEqual([true, 2]);
@@ -318,11 +315,11 @@ describe('the rate limit for failed logins', () => {
     const nameOf = (number: number): string => `${number}`.padEnd(100_000, 'x');
     for (let tries = 0; tries < 20; tries += 1) {
       const guess = { name: nameOf(tries), password: 'guess', address: 'h:1' };
-      expect(await codeOf(leader.auth.authenticate(guess))).toBe('AUTHENTICATION_FAILED');
+      expect(await cluster.run(codeOf(leader.auth.authenticate(guess)))).toBe('AUTHENTICATION_FAILED');
     }
     // These names share one failure counter.
     const last = { name: nameOf(20), password: 'guess', address: 'h:1' };
-    expect(await codeOf(leader.auth.authenticate(last))).toBe('TOO_MANY_REQUESTS');
+    expect(await cluster.run(codeOf(leader.auth.authenticate(last)))).toBe('TOO_MANY_REQUESTS');
   });
 });
 
@@ -337,16 +334,16 @@ describe("authorization from a member's local state", () => {
     await cluster.until(() => follower.node.leader === 0n);
     const from = cluster.clock.now();
     const may = (caller: Caller, action: typeof ANY_USER | typeof ADMINISTER): Promise<string> =>
-      codeOf(follower.auth.allowLocally(action, { caller }));
-    expect([await may(root, ANY_USER), await may(root, ADMINISTER)]).toEqual(['done', 'done']);
-    expect([await may(alice, ANY_USER), await may(alice, ADMINISTER)]).toEqual(['done', 'PERMISSION_DENIED']);
+      cluster.run(codeOf(follower.auth.allowLocally(action, { caller })));
+    expect([await may(root, ANY_USER), await may(root, ADMINISTER)]).toEqual(['ok', 'ok']);
+    expect([await may(alice, ANY_USER), await may(alice, ADMINISTER)]).toEqual(['ok', 'PERMISSION_DENIED']);
     expect(await may(NOBODY, ANY_USER)).toBe('USER_EMPTY');
     const later = await login(follower, 'root');
-    expect(await may(later, ADMINISTER)).toBe('done');
+    expect(await may(later, ADMINISTER)).toBe('ok');
     expect(cluster.clock.now() - from).toBeLessThan(50);
     // The password may have changed, so rejecting a login needs a leader.
     const wrong = { name: 'root', password: 'wrong', address: 'h:1' };
-    expect(await codeOf(follower.auth.authenticate(wrong))).toBe('TIMEOUT');
+    expect(await cluster.run(codeOf(follower.auth.authenticate(wrong)))).toBe('TIMEOUT');
   });
 
   it('denies a watch without a quorum, and then serves the next watch of the stream', async () => {
@@ -368,8 +365,8 @@ describe("authorization from a member's local state", () => {
     const { follower, root } = await startCluster();
     const alice = await login(follower, 'alice');
     cluster.isolate(follower.node.id);
-    expect(await codeOf(follower.kv.admin.openBackup({ caller: alice }))).toBe('PERMISSION_DENIED');
-    expect(await codeOf(follower.kv.admin.openBackup({ caller: root }))).toBe('done');
+    expect(await cluster.run(codeOf(follower.kv.admin.openBackup({ caller: alice })))).toBe('PERMISSION_DENIED');
+    expect(await cluster.run(codeOf(follower.kv.admin.openBackup({ caller: root })))).toBe('ok');
   });
 
   it('lets a user use a newly granted role on a follower immediately', async () => {
@@ -377,6 +374,6 @@ describe("authorization from a member's local state", () => {
     const bob = await login(follower, 'bob');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'root' }, { caller: root });
     await cluster.run(granted);
-    expect(await codeOf(follower.auth.allowLocally(ADMINISTER, { caller: bob }))).toBe('done');
+    expect(await cluster.run(codeOf(follower.auth.allowLocally(ADMINISTER, { caller: bob })))).toBe('ok');
   });
 });

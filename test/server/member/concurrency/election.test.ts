@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { Election, type Leadership } from '../../../../server/member/concurrency/election.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 
 let cluster: NodeCluster;
@@ -17,14 +18,6 @@ async function start(members: number): Promise<RunningMember> {
 }
 
 const electionOn = ({ kv }: RunningMember): Election => new Election({ kv, watches: kv });
-
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  cluster.run(
-    work.then(
-      () => 'done',
-      (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
-    ),
-  );
 
 const leads = (member: RunningMember, lease: bigint, value: string): Promise<Leadership> =>
   cluster.run(electionOn(member).campaign('e', lease, value, {}));
@@ -46,7 +39,7 @@ describe('Election', () => {
   it('elects one candidate, which can proclaim values until it resigns', async () => {
     const member = await start(1);
     const election = electionOn(member);
-    expect(await codeOf(election.leader('e', {}))).toBe('NO_ELECTED');
+    expect(await cluster.run(codeOf(election.leader('e', {})))).toBe('NO_ELECTED');
     const first = await leads(member, 1n, 'a');
     expect(first).toMatchObject({ key: 'e/1', createRevision: 2 });
     expect((await cluster.run(election.leader('e', {}))).kv.value).toBe('a');
@@ -62,7 +55,7 @@ describe('Election', () => {
     await cluster.run(election.resign(first, {}));
     expect(await second).toMatchObject({ key: 'e/2' });
     // The first leadership has ended, so it can neither proclaim nor resign for the second.
-    expect(await codeOf(election.proclaim(first, 'd', {}))).toBe('NOT_ELECTED');
+    expect(await cluster.run(codeOf(election.proclaim(first, 'd', {})))).toBe('NOT_ELECTED');
     await cluster.run(election.resign({ ...first, key: 'e/2' }, {}));
     expect((await cluster.run(election.leader('e', {}))).kv.value).toBe('c');
   });

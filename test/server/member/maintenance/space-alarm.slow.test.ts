@@ -5,8 +5,8 @@ import { createConfig, startServer } from '../../../../server/index.js';
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import type { Logger } from '../../../../server/lib/logger.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, get, getAll, put } from '../../node/requests.js';
 import { ANY_PORTS } from '../../../harness/ports.js';
@@ -33,19 +33,10 @@ async function start(members: number, options: ClusterOptions = {}): Promise<Run
   return leader;
 }
 
-function codeOf(work: Promise<unknown>): Promise<string> {
-  return cluster.run(
-    work.then(
-      () => 'ok',
-      (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
-    ),
-  );
-}
-
 /** Writes until a put is rejected, and returns the number of successful puts. */
 async function fill({ kv }: RunningMember, pauseMs = 0): Promise<number> {
   for (let taken = 0; taken < 1_000; taken += 1) {
-    const code = await codeOf(kv.put(put(`key ${taken}`, 'x'.repeat(200))));
+    const code = await cluster.run(codeOf(kv.put(put(`key ${taken}`, 'x'.repeat(200)))));
     if (code === 'NO_SPACE') return taken;
     expect(code).toBe('ok');
     await cluster.clock.advance(pauseMs);
@@ -64,15 +55,15 @@ it('the NOSPACE alarm rejects puts on every member at the quota, and clears once
   expect(await fill(leader)).toBeGreaterThan(30);
   await cluster.clock.advance(SECOND);
   for (const member of cluster.running) {
-    expect(await codeOf(member.kv.put(put('k', 'v')))).toBe('NO_SPACE');
-    expect(await codeOf(member.kv.range(get('k')))).toBe('ok');
-    expect(await codeOf(member.leases.grant({ id: 0n, ttl: 60n }))).toBe('ok');
+    expect(await cluster.run(codeOf(member.kv.put(put('k', 'v'))))).toBe('NO_SPACE');
+    expect(await cluster.run(codeOf(member.kv.range(get('k'))))).toBe('ok');
+    expect(await cluster.run(codeOf(member.leases.grant({ id: 0n, ttl: 60n })))).toBe('ok');
   }
   const { alarms } = await cluster.run(leader.kv.admin.alarms());
   expect(alarms.map(({ member, type }) => [member, type])).toEqual(cluster.ids.map((id) => [id, 'noSpace']));
   await makeRoom(leader);
   await cluster.clock.advance(SECOND);
-  for (const member of cluster.running) expect(await codeOf(member.kv.put(put('k', 'v')))).toBe('ok');
+  for (const member of cluster.running) expect(await cluster.run(codeOf(member.kv.put(put('k', 'v'))))).toBe('ok');
   expect((await cluster.run(leader.kv.admin.alarms())).alarms).toEqual([]);
 });
 
@@ -81,7 +72,7 @@ it('a put that the NOSPACE alarm rejects is not appended to the Raft log', async
   watchSpace(leader);
   await fill(leader);
   const { lastIndex } = leader.node.status();
-  for (let time = 0; time < 20; time += 1) await codeOf(leader.kv.put(put('k', 'x'.repeat(1_000))));
+  for (let time = 0; time < 20; time += 1) await cluster.run(codeOf(leader.kv.put(put('k', 'x'.repeat(1_000)))));
   expect(leader.node.status().lastIndex).toBe(lastIndex);
 });
 
@@ -93,7 +84,7 @@ it('the NOSPACE alarm stays raised while usage is only slightly below the quota'
   await cluster.run(leader.kv.compact(compact(header.revision), false));
   await cluster.clock.advance(SECOND);
   expect(leader.node.machine.bytes).toBeLessThan(QUOTA);
-  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  expect(await cluster.run(codeOf(leader.kv.put(put('k', 'v'))))).toBe('NO_SPACE');
 });
 
 it('a small heap that keeps seeming full is collected once per second, and raises the alarm only if it is full', async () => {
@@ -125,7 +116,7 @@ it('a small heap that keeps seeming full is collected once per second, and raise
   expect([collections, node.machine.alarms.all()]).toEqual([10, []]);
   keptBytes = 53 * MIB;
   await measureWithGarbage(SECOND);
-  expect(await codeOf(kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  expect(await cluster.run(codeOf(kv.put(put('k', 'v'))))).toBe('NO_SPACE');
 });
 
 it('a follower that exceeds its own quota raises the NOSPACE alarm for the whole cluster', async () => {
@@ -148,13 +139,13 @@ it('the NOSPACE alarm of a full member clears a minute after that member crashes
   const { id } = small.node;
   cluster.crash(id);
   await cluster.clock.advance(30 * SECOND);
-  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  expect(await cluster.run(codeOf(leader.kv.put(put('k', 'v'))))).toBe('NO_SPACE');
   await cluster.clock.advance(40 * SECOND);
-  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('ok');
+  expect(await cluster.run(codeOf(leader.kv.put(put('k', 'v'))))).toBe('ok');
   watchSpace(await cluster.start(id));
   await cluster.quiet();
   await cluster.clock.advance(SECOND);
-  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  expect(await cluster.run(codeOf(leader.kv.put(put('k', 'v'))))).toBe('NO_SPACE');
 });
 
 it('a follower receives the NOSPACE alarm through a snapshot', async () => {
@@ -180,7 +171,7 @@ it('a follower receives the NOSPACE alarm through a snapshot', async () => {
   cluster.heal();
   await cluster.quiet();
   expect(away.node.machine.alarms.all()).toEqual(leader.node.machine.alarms.all());
-  expect(await codeOf(away.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  expect(await cluster.run(codeOf(away.kv.put(put('k', 'v'))))).toBe('NO_SPACE');
 });
 
 it('an exactly-once put that the NOSPACE alarm rejects leaves its sequence number free for the next write', async () => {
@@ -189,7 +180,7 @@ it('an exactly-once put that the NOSPACE alarm rejects leaves its sequence numbe
   await fill(leader);
   const { id } = await cluster.run(leader.sessions.register('it'));
   const write = (sequence: number, command: ReturnType<typeof put> | ReturnType<typeof del>): Promise<string> =>
-    codeOf(leader.sessions.write({ command, stamp: { session: id, sequence, settled: 0 } }).answer);
+    cluster.run(codeOf(leader.sessions.write({ command, stamp: { session: id, sequence, settled: 0 } }).answer));
   expect(await write(1, put('k', 'v'))).toBe('NO_SPACE');
   expect(await write(1, del('k'))).toBe('ok');
 });
@@ -200,7 +191,7 @@ it('a warning that old revisions take more space than the live keys is logged on
   const log = (text: string): number => lines.push(text);
   const space = watchSpace(leader, 0, { debug: log, info: log, warn: log, error: log });
   for (let version = 0; version < 66; version += 1) {
-    expect(await codeOf(leader.kv.put(put('k', `${version}`.padEnd(1024 * 1024))))).toBe('ok');
+    expect(await cluster.run(codeOf(leader.kv.put(put('k', `${version}`.padEnd(1024 * 1024)))))).toBe('ok');
   }
   await cluster.clock.advance(SECOND);
   expect(space.warnings()).toEqual([
@@ -255,20 +246,20 @@ it('on a nearly full disk, a member reclaims unused storage space before it rais
   space.start();
   for (let time = 0; time < 100; time += 1) await cluster.run(kv.put(put(`key ${time}`, 'x'.repeat(1_000))));
   await cluster.clock.advance(SECOND);
-  expect([await codeOf(kv.put(put('k', 'v'))), space.warnings(), reclaims]).toEqual(['ok', [], 0]);
+  expect([await cluster.run(codeOf(kv.put(put('k', 'v')))), space.warnings(), reclaims]).toEqual(['ok', [], 0]);
   // The engine needs room to rewrite the data and the log, so trimming the log helps.
   disk.free = 150_000;
   await cluster.clock.advance(SECOND);
-  expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['ok', 1]);
+  expect([await cluster.run(codeOf(kv.put(put('k', 'v')))), reclaims]).toEqual(['ok', 1]);
   expect(node.status().logBytes).toBeLessThan(10_000);
   disk.free = 90_000;
   await cluster.clock.advance(SECOND);
   const warning = /^the disk has 90000 bytes left, and at 1\d{5} puts are refused$/;
   expect(space.warnings()).toEqual([expect.stringMatching(warning)]);
-  expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['NO_SPACE', 1]);
+  expect([await cluster.run(codeOf(kv.put(put('k', 'v')))), reclaims]).toEqual(['NO_SPACE', 1]);
   await makeRoom(leader);
   await cluster.clock.advance(SECOND);
-  expect([await codeOf(kv.put(put('k', 'v'))), reclaims]).toEqual(['ok', 1]);
+  expect([await cluster.run(codeOf(kv.put(put('k', 'v')))), reclaims]).toEqual(['ok', 1]);
 });
 
 /** `reclaim` returns the free space after a reclaim. By default the engine frees nothing. */
@@ -330,10 +321,10 @@ it('the NOSPACE alarm clears if keys are deleted while the storage engine is rec
   await putMany(leader, 200);
   begin();
   await cluster.clock.advance(SECOND);
-  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+  expect(await cluster.run(codeOf(leader.kv.put(put('k', 'v'))))).toBe('NO_SPACE');
   await deleteMany(leader, 150);
   await cluster.clock.advance(60 * SECOND);
-  expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('ok');
+  expect(await cluster.run(codeOf(leader.kv.put(put('k', 'v'))))).toBe('ok');
 });
 
 it('a member raises no NOSPACE alarm if the free disk space cannot be read', async () => {
@@ -342,7 +333,7 @@ it('a member raises no NOSPACE alarm if the free disk space cannot be read', asy
   const space = new SpaceAlarm({ node, store, member: kv.admin, clock, logger: silentLogger, quotaBytes: 0, disk });
   space.start();
   await cluster.clock.advance(SECOND);
-  expect([await codeOf(kv.put(put('k', 'v'))), space.warnings()]).toEqual(['ok', []]);
+  expect([await cluster.run(codeOf(kv.put(put('k', 'v')))), space.warnings()]).toEqual(['ok', []]);
 });
 
 it('during a NOSPACE alarm, SDK puts fail with NO_SPACE and mutexes keep working', async () => {

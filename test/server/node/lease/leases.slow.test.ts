@@ -1,7 +1,7 @@
 /** Tests leases on a cluster: their lifetime, and the effect of leader changes and lost messages. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { LIMITS } from '../../../../server/node/limits.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../node-cluster.js';
 import { get, put } from '../requests.js';
 
@@ -17,13 +17,6 @@ async function start(members: number, options: ClusterOptions = {}): Promise<Run
   const leader = await cluster.untilLeader();
   await cluster.quiet();
   return leader;
-}
-
-function codeOf(work: Promise<unknown>): Promise<string | undefined> {
-  return work.then(
-    () => undefined,
-    (error: unknown) => (error instanceof QuorateError ? error.code : `not a QuorateError: ${String(error)}`),
-  );
 }
 
 function follower(): RunningMember {

@@ -5,6 +5,7 @@ import { QuorateError as Refusal } from '../../../../server/lib/quorate-error.js
 import { LIMITS } from '../../../../server/node/limits.js';
 import { type Proposal, Proposals, type ProposalWaiter } from '../../../../server/node/propose/proposals.js';
 import type { Applied } from '../../../../server/state/model/result.js';
+import { codeOfSync } from '../../../harness/error-codes.js';
 
 const APPLIED: Applied = { outcome: { ok: true, result: { kind: 'compact' } }, revision: 7, events: [], writes: [] };
 
@@ -194,26 +195,16 @@ describe('a Raft proposal', () => {
 });
 
 describe('the queue of pending proposals', () => {
-  const codeOf = (work: () => unknown): ErrorCode | undefined => {
-    try {
-      work();
-      return undefined;
-    } catch (error) {
-      if (error instanceof Refusal) return error.code;
-      throw error;
-    }
-  };
-
   it('rejects a proposal beyond the count limit with TOO_MANY_REQUESTS', () => {
     const proposals = new Proposals();
     const waiter = new Waiter();
     const data = Buffer.from('d');
     for (let i = 0; i < LIMITS.proposalsMax; i += 1) proposals.placed(proposals.add(data, 1000, waiter), 1, i + 1);
-    expect(codeOf(() => proposals.add(data, 1000, waiter))).toBe('TOO_MANY_REQUESTS');
+    expect(codeOfSync(() => proposals.add(data, 1000, waiter))).toBe('TOO_MANY_REQUESTS');
     expect(proposals.size).toBe(LIMITS.proposalsMax);
     expect(proposals.nextSeq()).toBe(LIMITS.proposalsMax + 1);
     proposals.entryApplied(1, 1, APPLIED);
-    expect(codeOf(() => proposals.add(data, 1000, waiter))).toBeUndefined();
+    expect(codeOfSync(() => proposals.add(data, 1000, waiter))).toBe('ok');
   });
 
   it('enforces its byte limit, and frees the bytes of completed proposals', () => {
@@ -222,10 +213,10 @@ describe('the queue of pending proposals', () => {
     const half = Buffer.alloc(LIMITS.proposalBytesMax / 2);
     const first = proposals.add(half, 1000, waiter);
     proposals.add(half, 1000, waiter);
-    expect(codeOf(() => proposals.add(Buffer.alloc(1), 1000, waiter))).toBe('TOO_MANY_REQUESTS');
+    expect(codeOfSync(() => proposals.add(Buffer.alloc(1), 1000, waiter))).toBe('TOO_MANY_REQUESTS');
     proposals.abandon(first);
     proposals.add(half, 1000, waiter);
-    expect(codeOf(() => proposals.add(Buffer.alloc(1), 1000, waiter))).toBe('TOO_MANY_REQUESTS');
+    expect(codeOfSync(() => proposals.add(Buffer.alloc(1), 1000, waiter))).toBe('TOO_MANY_REQUESTS');
     proposals.failAll();
     proposals.add(half, 1000, waiter);
     proposals.add(half, 1000, waiter);

@@ -2,13 +2,13 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import { HEAP_GUARANTEED, roomFor } from '../../../../server/lib/memory-budget.js';
-import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { AS_MEMBER } from '../../../../server/member/member.js';
 import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
 import { GROWTH_PER_BYTE_MAX, growthOf } from '../../../../server/state/command-growth.js';
 import { SESSION_BYTES } from '../../../../server/state/heap-bytes.js';
 import type { TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
+import { codeOf } from '../../../harness/error-codes.js';
 import { del, put, range, txn } from '../../state/commands.js';
 import { acquire, release } from '../../state/grant-commands.js';
 import { NodeCluster, type RunningMember } from '../node-cluster.js';
@@ -31,12 +31,6 @@ async function start(): Promise<{ leader: RunningMember; small: HeapAccount }> {
   expect(leader.node.id).toBe(1n);
   return { leader, small };
 }
-
-const codeOf = (work: Promise<unknown>): Promise<string> =>
-  work.then(
-    () => 'ok',
-    (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
-  );
 
 async function repeatUntilRefused(request: (n: number) => Promise<unknown>): Promise<{ count: number; code: string }> {
   for (let count = 0; count < 1_000; count += 1) {

@@ -1,33 +1,24 @@
 import { describe, expect, it } from 'vitest';
-import type { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { bytesHeldMax, RequestLimiter, requestsInFlightMax } from '../../../../server/rpc/call/request-limiter.js';
-
-function codeOf(act: () => void): string | undefined {
-  try {
-    act();
-  } catch (error) {
-    return (error as QuorateError).code;
-  }
-  return undefined;
-}
+import { codeOfSync } from '../../../harness/error-codes.js';
 
 describe('RequestLimiter', () => {
   it('rejects a request beyond the in-flight limit until another one finishes', () => {
     const limiter = new RequestLimiter();
     for (let n = 0; n < requestsInFlightMax; n += 1) limiter.enter(0);
-    expect(codeOf(() => limiter.enter(0))).toBe('TOO_MANY_REQUESTS');
+    expect(codeOfSync(() => limiter.enter(0))).toBe('TOO_MANY_REQUESTS');
     limiter.leave(0);
-    expect(codeOf(() => limiter.enter(0))).toBeUndefined();
+    expect(codeOfSync(() => limiter.enter(0))).toBe('ok');
   });
 
   it('applies one byte limit to requests and unsent responses together', () => {
     const limiter = new RequestLimiter();
     limiter.enter(1000);
     limiter.hold(bytesHeldMax - 1000);
-    expect(codeOf(() => limiter.enter(1))).toBe('TOO_MANY_REQUESTS');
-    expect(codeOf(() => limiter.enter(0))).toBeUndefined();
+    expect(codeOfSync(() => limiter.enter(1))).toBe('TOO_MANY_REQUESTS');
+    expect(codeOfSync(() => limiter.enter(0))).toBe('ok');
     limiter.release(1);
-    expect(codeOf(() => limiter.enter(1))).toBeUndefined();
+    expect(codeOfSync(() => limiter.enter(1))).toBe('ok');
     expect(limiter.bytesHeld).toBe(bytesHeldMax);
   });
 
@@ -39,7 +30,7 @@ describe('RequestLimiter', () => {
     const idle = limiter.close().then(() => {
       isIdle = true;
     });
-    expect(codeOf(() => limiter.enter(1))).toBe('STOPPED');
+    expect(codeOfSync(() => limiter.enter(1))).toBe('STOPPED');
     limiter.leave(1);
     await Promise.resolve();
     expect(isIdle).toBe(false);

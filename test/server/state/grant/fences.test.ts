@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Compare, TxnOp } from '../../../../server/state/model/command.js';
 import type { Applied } from '../../../../server/state/model/result.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
+import { codeOfApplied } from '../../../harness/error-codes.js';
 import { acquire } from '../grant-commands.js';
 import { del, expire, grant, put, range, revoke, txn } from '../commands.js';
 
@@ -21,10 +22,6 @@ function isCurrent(token: number, rest: Partial<Compare> = {}): Compare {
 
 function fence(token: number, key = 'mark'): TxnOp {
   return { kind: 'fence', key, token };
-}
-
-function codeOf({ outcome }: Applied): string {
-  return outcome.ok ? 'ok' : outcome.code;
 }
 
 function succeeded({ outcome }: Applied): boolean {
@@ -61,7 +58,7 @@ describe("a Txn compare on a lock's fencing token", () => {
   it.each([{ result: 'less' }, { result: 'greater' }, { rangeEnd: 'o' }] as const)(
     'rejects an ordering operator or a key range with INVALID_COMPARE: %o',
     (rest) => {
-      expect(codeOf(machine().apply(txn([], [], [isCurrent(1, rest)])))).toBe('INVALID_COMPARE');
+      expect(codeOfApplied(machine().apply(txn([], [], [isCurrent(1, rest)])))).toBe('INVALID_COMPARE');
     },
   );
 });
@@ -69,7 +66,9 @@ describe("a Txn compare on a lock's fencing token", () => {
 describe('the Txn operation that checks a fencing token against a key', () => {
   it('stores the highest fencing token, accepts an equal one and rejects lower ones', () => {
     const state = machine();
-    const codes = [3, 3, 5, 4, 3, 6].map((token) => codeOf(state.apply(txn([fence(token), put('k', `${token}`)]))));
+    const codes = [3, 3, 5, 4, 3, 6].map((token) =>
+      codeOfApplied(state.apply(txn([fence(token), put('k', `${token}`)]))),
+    );
     expect(codes).toEqual(['ok', 'ok', 'ok', 'FENCED', 'FENCED', 'ok']);
     const mark = state.openRange(range('mark'));
     expect(mark.ok && mark.cursor.result()).toMatchObject({ kvs: [{ value: '6', version: 3 }] });
@@ -79,21 +78,21 @@ describe('the Txn operation that checks a fencing token against a key', () => {
     const state = machine();
     state.apply(txn([fence(9)]));
     const { revision } = state;
-    expect(codeOf(state.apply(txn([put('a'), txn([fence(8), put('b')]), del('c')])))).toBe('FENCED');
+    expect(codeOfApplied(state.apply(txn([put('a'), txn([fence(8), put('b')]), del('c')])))).toBe('FENCED');
     expect(state.revision).toBe(revision);
   });
 
   it('is not evaluated in the branch that is not taken', () => {
     const state = machine();
     state.apply(txn([fence(9)]));
-    expect(codeOf(state.apply(txn([put('k')], [fence(1)])))).toBe('ok');
+    expect(codeOfApplied(state.apply(txn([put('k')], [fence(1)])))).toBe('ok');
   });
 
   it('fails with FENCED if the stored value is not a valid token', () => {
     const state = machine();
     for (const value of ['', 'x', '01', '-1', '1.5', '99999999999999999']) {
       state.apply(put('mark', value));
-      expect(codeOf(state.apply(txn([fence(7)])))).toBe('FENCED');
+      expect(codeOfApplied(state.apply(txn([fence(7)])))).toBe('FENCED');
     }
   });
 
@@ -103,11 +102,11 @@ describe('the Txn operation that checks a fencing token against a key', () => {
     ['a fractional token', fence(1.5), 'INVALID_GRANT'],
     ['a negative token', fence(-1), 'INVALID_GRANT'],
   ])('rejects an invalid argument: %s', (_, op, code) => {
-    expect(codeOf(machine().apply(txn([op])))).toBe(code);
+    expect(codeOfApplied(machine().apply(txn([op])))).toBe(code);
   });
 
   it('counts as a put in the duplicate key check', () => {
-    expect(codeOf(machine().apply(txn([fence(1), put('mark')])))).toBe('DUPLICATE_KEY');
-    expect(codeOf(machine().apply(txn([fence(1), fence(2)])))).toBe('DUPLICATE_KEY');
+    expect(codeOfApplied(machine().apply(txn([fence(1), put('mark')])))).toBe('DUPLICATE_KEY');
+    expect(codeOfApplied(machine().apply(txn([fence(1), fence(2)])))).toBe('DUPLICATE_KEY');
   });
 });

@@ -1,27 +1,24 @@
 import { describe, expect, it } from 'vitest';
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../../../../server/state/model/write-limits.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
+import { codeOfApplied } from '../../../harness/error-codes.js';
 import { del, put, txn } from '../commands.js';
 
 const delEverything = del('\0', '\0');
-
-function codeOf({ outcome }: ReturnType<StateMachine['apply']>): string {
-  return outcome.ok ? 'ok' : outcome.code;
-}
 
 describe('the write limit per request', () => {
   it(`allows deleting ${REQUEST_WRITES_MAX} keys, and rejects a larger delete without deleting anything`, () => {
     const machine = StateMachine.create({ members: [] });
     for (let i = 0; i <= REQUEST_WRITES_MAX; i += 1) machine.apply(put(`k${i}`, ''));
     const { revision } = machine;
-    expect(codeOf(machine.apply(delEverything))).toBe('TOO_MANY_WRITES');
-    expect(codeOf(machine.apply(txn([delEverything])))).toBe('TOO_MANY_WRITES');
+    expect(codeOfApplied(machine.apply(delEverything))).toBe('TOO_MANY_WRITES');
+    expect(codeOfApplied(machine.apply(txn([delEverything])))).toBe('TOO_MANY_WRITES');
     while (machine.prepareDeletion(delEverything, 2_000));
-    expect(codeOf(machine.apply(delEverything))).toBe('TOO_MANY_WRITES');
+    expect(codeOfApplied(machine.apply(delEverything))).toBe('TOO_MANY_WRITES');
     expect(machine.revision).toBe(revision);
     machine.apply(del('k0'));
     const applied = machine.apply(delEverything);
-    expect(codeOf(applied)).toBe('ok');
+    expect(codeOfApplied(applied)).toBe('ok');
     expect(applied.writes).toHaveLength(REQUEST_WRITES_MAX);
   });
 
@@ -32,7 +29,7 @@ describe('the write limit per request', () => {
     for (const key of keys) machine.apply(put(key, large));
     const keepAll = keys.map((key) => ({ ...put(key, ''), ignoreValue: true }));
     expect(keys.length * large.length).toBeGreaterThan(REQUEST_WRITE_BYTES_MAX);
-    expect(codeOf(machine.apply(txn(keepAll)))).toBe('TOO_MANY_WRITES');
-    expect(codeOf(machine.apply(txn(keepAll.slice(0, 60))))).toBe('ok');
+    expect(codeOfApplied(machine.apply(txn(keepAll)))).toBe('TOO_MANY_WRITES');
+    expect(codeOfApplied(machine.apply(txn(keepAll.slice(0, 60))))).toBe('ok');
   });
 });

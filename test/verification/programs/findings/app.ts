@@ -1,5 +1,6 @@
 /** The processes of a program, and their lasting callback with its failures. Each process runs all services. */
-import { codeOf, isHeld, OwnError } from '../world.js';
+import { codeOfError } from '../../../harness/error-codes.js';
+import { isHeld, OwnError } from '../world.js';
 import { type Failure, ttlOf } from './plan.js';
 import { type Handle, recipeOf } from './recipes.js';
 import type { App, Run, ServiceRun, World } from './world.js';
@@ -20,7 +21,9 @@ export function startApp(world: World, slot: number): void {
       const work = (handle: Handle, item: string): Promise<void> => runCallback(world, app, service, handle, item);
       recipeOf(service)
         .serve({ world, app, service, work })
-        .catch((error: unknown) => app.isOpen && world.report(`rejection:${codeOf(error)}`, service, String(error)));
+        .catch(
+          (error: unknown) => app.isOpen && world.report(`rejection:${codeOfError(error)}`, service, String(error)),
+        );
     }
   });
 }

@@ -3,8 +3,9 @@ import type { Client, Grant } from '../../../../client/index.js';
 import type { Random } from '../../../../server/lib/random.js';
 import type { TestCluster, TestProcess } from '../../../../testing/index.js';
 import { chance, pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { codeOfError } from '../../../harness/error-codes.js';
 import type { Product } from '../product.js';
-import { codeOf, type Finding, isHeld } from '../world.js';
+import { type Finding, isHeld } from '../world.js';
 import type { Plan } from './plan.js';
 
 const NAME = 'order';
@@ -46,7 +47,8 @@ export class Workflows {
       for (;;) {
         await process.sleep(pick(random, STEP_MS));
         await this.#step(name, client, process, random).catch((error: unknown) => {
-          if (!EXPECTED_CODES.includes(codeOf(error))) this.report(`unexpected-error:${codeOf(error)}`, String(error));
+          if (!EXPECTED_CODES.includes(codeOfError(error)))
+            this.report(`unexpected-error:${codeOfError(error)}`, String(error));
         });
       }
     });
@@ -99,7 +101,7 @@ export class Workflows {
     const options = { owner, duration, timeout, lockDelay };
     const mutex = client.mutex(NAME);
     return (chance(random, 0.3) ? mutex.acquire(options) : mutex.tryAcquire(options)).catch((error: unknown) => {
-      if (codeOf(error) === 'GRANT_OWNED') return null;
+      if (codeOfError(error) === 'GRANT_OWNED') return null;
       throw error;
     });
   }

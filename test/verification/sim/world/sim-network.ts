@@ -117,7 +117,7 @@ export class SimNetwork extends VirtualNetwork {
     if (incarnation?.receiver === undefined || this.isCut(from, to)) return;
     const { receiver, process } = incarnation;
     this.#deps.trace.mix(this.#deps.time.now);
-    this.#deps.trace.mix(codeOf(message));
+    this.#deps.trace.mix(traceCodeOf(message));
     process.run(() => {
       receiver.receive(from, this.#isOnWire ? overTheWire(message) : message);
       this.#deps.received(incarnation, message);
@@ -148,13 +148,13 @@ export class SimNetwork extends VirtualNetwork {
         text,
         Number(from),
         Number(to),
-        codeOf(message),
+        traceCodeOf(message),
         'term' in message ? message.term : 0,
         'boot' in message ? message.boot : 0,
       );
       return;
     }
-    trace.event(text, Number(from), Number(to), codeOf(message), message.message.term);
+    trace.event(text, Number(from), Number(to), traceCodeOf(message), message.message.term);
     mixRaft(trace, message.message);
   }
 }
@@ -213,7 +213,7 @@ const CODES: Readonly<Record<Message['type'] | Exclude<TracedMessage['kind'], 'r
   clientReport: 18,
 };
 
-function codeOf(message: TracedMessage): number {
+function traceCodeOf(message: TracedMessage): number {
   return CODES[message.kind === 'raft' ? message.message.type : message.kind];
 }
 
