@@ -20,7 +20,8 @@ import type { LeaseUse } from '../runtime/lease-pool.js';
 import { randomId } from '../../lib/random.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { commitWithRetries, isUnavailableOrBusy, type RetryOptions } from '../runtime/retry.js';
-import { type RecipeDeps, untilRange } from '../runtime/range-mirror.js';
+import { untilRange } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { checkStringName } from '../runtime/arguments.js';
 
 /** Options of {@link Barrier.enter}. */

@@ -9,7 +9,8 @@ import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { commitWithRetries, withRetries } from '../runtime/retry.js';
-import { type RecipeDeps, untilRange } from '../runtime/range-mirror.js';
+import { untilRange } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { checkStringName } from '../runtime/arguments.js';
 
 /** The maximum number of participants, limited because a single transaction creates all their keys. */

@@ -6,7 +6,8 @@ import type { Watch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { checkOptions } from '../../core/option-names.js';
 import type { PlainOptions } from '../../core/plain-options.js';
-import { RangeMirror, type RecipeDeps } from '../runtime/range-mirror.js';
+import { RangeMirror } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 
 /**

@@ -4,7 +4,7 @@ import { checkInteger } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { withRetries } from '../runtime/retry.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import type { Reservations } from './reservations.js';
 
 /** Options of `client.ids`. */

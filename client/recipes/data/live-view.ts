@@ -7,7 +7,7 @@ import { invalid } from '../../core/numbers.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
 import { reportCaught } from '../../lib/callback-observer.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import type { KeyRange } from '../../wire/key-range.js';
 
 /** Local state that follows keys in the cluster. Reading it never waits, and it stays readable after it has ended. */

@@ -14,7 +14,7 @@ import { isDueThisMinute } from '../../lib/logger.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { WatchEvent } from '../../wire/watch-wire.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { LiveView } from './live-view.js';
 
 /** Options of `client.mirror`. `timeout` (default: none) and `signal` apply to the first load. */

@@ -3,7 +3,8 @@ import { ownCopy } from '#common/own-copy.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
 import { KeyValue } from '../../wire/key-value.js';
 import type { WhileCrowded } from '../locks/crowded-wait.js';
-import { type RecipeDeps, untilRange } from '../runtime/range-mirror.js';
+import { untilRange } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 
 interface SharedWatch {
   /** Aborts with the stored entry, or without one when the last waiter has left. */

@@ -4,7 +4,7 @@ import type { Revision } from '../../core/ids.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { checkedByCluster, recordFinished } from '../supervision/finished-work.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { commitWithRetries, innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.js';
 
 interface FinishedRun {

@@ -23,7 +23,7 @@ import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorat
 import type { Admission, Leave } from '../runtime/admission.js';
 import type { AcquireHooks, AcquireOptions } from '../locks/acquire.js';
 import type { Grant } from '../locks/grant.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
 import { enclosingTasks } from '../supervision/running-tasks.js';
 import { isLoss } from '../runtime/under-lease.js';

@@ -13,7 +13,7 @@ import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
 import { isTransient, withRetries } from '../runtime/retry.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import type { Reservations } from './reservations.js';
 
 /** Options of `client.rateLimiter`. All clients of a name must use the same ones. */

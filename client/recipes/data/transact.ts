@@ -9,7 +9,7 @@ import { deadlineAfter, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { runCallback } from '../../calls/timeout-errors.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { KeyValue } from '../../wire/key-value.js';
 import type { RangeResult } from '../../wire/kv-responses.js';

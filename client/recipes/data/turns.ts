@@ -1,7 +1,7 @@
 /** Schedules the retries of one transaction: after a conflict, it takes turns with the client's other updates of the key. */
 import { changing } from '../../api/kv.js';
 import { pause, pauseAfterConflict, type TimeLeft } from '../../calls/waiting.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { type Conflict, Contention } from './contention.js';
 
 /** A turn covers retries for this long, so that the client's other transactions share the first backoffs. */

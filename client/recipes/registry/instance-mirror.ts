@@ -9,7 +9,7 @@ import type { Revision } from '../../core/ids.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { Mirror, type MirrorChange } from '../data/mirror.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 
 interface Stored {
   readonly record: InstanceRecord;

@@ -1,12 +1,9 @@
-import type { LoggerDeps } from '../../lib/logger.js';
-import type { Kv } from '../../api/kv.js';
-import type { Txn } from '../../api/txn.js';
-import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
+import type { Watch, WatchBatch } from '../../api/watch.js';
 import { canceled, withLinkedSignal } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import type { SharedLeaseDeps } from './under-lease.js';
+import type { RecipeDeps } from './recipe-deps.js';
 import type { CallOptions } from '../../calls/caller.js';
 
 /** A local copy of a key range that a worker keeps current. */
@@ -79,16 +76,6 @@ export class RangeMirror {
     else this.#keys.set(key, kv);
     this.#onKey?.(key);
   }
-}
-
-/** The parts of the client that the recipes built on keys depend on. */
-export interface RecipeDeps extends SharedLeaseDeps, LoggerDeps {
-  readonly kv: Kv;
-  readonly txn: () => Txn;
-  readonly watch: OpenWatch;
-  readonly timeoutMs: number;
-  readonly isExactlyOnce: () => boolean;
-  readonly memberTime: () => number | undefined;
 }
 
 /** Returns a result for the entries of a range, or undefined to keep waiting. */

@@ -8,7 +8,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { decodeItem, type ItemSettings, tooLargeText } from './item-settings.js';
 
 /** The state of one item of a work set. */

@@ -6,7 +6,8 @@ import { isQuorateError } from '../../core/quorate-error.js';
 import type { Revision } from '../../core/ids.js';
 import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import type { RangeCopy, RecipeDeps } from '../runtime/range-mirror.js';
+import type { RangeCopy } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { isTransient, withRetries } from '../runtime/retry.js';
 
 /**

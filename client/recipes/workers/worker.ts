@@ -18,7 +18,8 @@ import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-erro
 import type { Admission } from '../runtime/admission.js';
 import { runDetached } from '../supervision/callback-trace.js';
 import type { EndLoop } from '../supervision/closing.js';
-import { type RangeCopy, RangeMirror, type RecipeDeps } from '../runtime/range-mirror.js';
+import { type RangeCopy, RangeMirror } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/recipe-deps.js';
 import { innerTimeoutMs, isTransient, withRetries } from '../runtime/retry.js';
 import { isRolledBack } from './rollback-check.js';
 import { withUnknownOutcome } from '../supervision/outcome.js';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { pause } from '../../../../client/calls/waiting.js';
 import { type RateDecision, RateLimiter } from '../../../../client/recipes/data/rate-limiter.js';
 import { Reservations } from '../../../../client/recipes/data/reservations.js';
-import type { RecipeDeps } from '../../../../client/recipes/runtime/range-mirror.js';
+import type { RecipeDeps } from '../../../../client/recipes/runtime/recipe-deps.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
 const HOUR = 3_600_000;
