@@ -5,7 +5,7 @@
  */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
-import type { PeerTransport } from '../node/ports.js';
+import { isConnected, type PeerTransport } from '../node/ports.js';
 import type { RaftNode } from '../node/raft-node.js';
 
 export interface FirstElectionDeps {
@@ -65,7 +65,7 @@ export class FirstElection {
   #isQuorumConnected(): boolean {
     const { node, transport } = this.#deps;
     const { voters } = node.core.conf;
-    const there = voters.filter((id) => id === node.id || transport.levelOf(id) !== undefined).length;
+    const there = voters.filter((id) => id === node.id || isConnected(transport, id)).length;
     return there > voters.length / 2;
   }
 }

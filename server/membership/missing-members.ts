@@ -11,7 +11,7 @@ import { messageOf } from '../lib/quorate-error.js';
 import type { Check } from '../member/health.js';
 import { AS_MEMBER } from '../member/member.js';
 import { PeriodicTask } from '../member/periodic-task.js';
-import type { PeerTransport } from '../node/ports.js';
+import { isConnected, type PeerTransport } from '../node/ports.js';
 import type { MemberInfo } from '../state/model/result.js';
 import { isSurplus } from './leave.js';
 import type { LeavingDeps } from './leave.js';
@@ -130,7 +130,7 @@ export class MissingMembers extends PeriodicTask {
 
   #unreachable(): readonly MemberInfo[] {
     const { node, transport } = this.#deps;
-    return node.machine.members().filter(({ id }) => id !== node.id && transport.levelOf(id) === undefined);
+    return node.machine.members().filter(({ id }) => id !== node.id && !isConnected(transport, id));
   }
 
   /** Returns the members that have been unreachable for so long that this member may remove them. */

@@ -1,4 +1,5 @@
 /** Metrics for the connections to peers. A removed member's series disappear. */
+import { isConnected } from '../node/ports.js';
 import type { PeerStats, PeerStatsTable } from '../stats/peer-stats.js';
 import type { MetricSet } from './metric-set.js';
 import type { Sources } from './sources.js';
@@ -33,7 +34,7 @@ export function addPeerMetrics(metrics: MetricSet, sources: Sources): void {
     () => byPeer('To', peers, (peer) => peer.roundTrips.lifetime),
   );
   metrics.gauges('etcd_network_active_peers', '1 if this member is connected to the peer.', () =>
-    links((id) => Number(transport.levelOf(id) !== undefined)),
+    links((id) => Number(isConnected(transport, id))),
   );
   metrics.gauges('etcd_network_known_peers', '1 for each peer of this member.', () => links(() => 1));
   metrics.counters('etcd_network_disconnected_peers_total', 'Lost connections to a peer.', () =>

@@ -18,6 +18,11 @@ export interface PeerTransport {
   stop(): Promise<void>;
 }
 
+/** Returns whether the transport has a connection to `peer`. A member has no connection to itself. */
+export function isConnected(transport: Pick<PeerTransport, 'levelOf'>, peer: NodeId): boolean {
+  return transport.levelOf(peer) !== undefined;
+}
+
 export interface OutgoingSnapshot {
   readonly term: Term;
   /** Returns the next framed and checksummed chunk, or undefined at the end. */

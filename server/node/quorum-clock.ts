@@ -7,7 +7,7 @@ import type { Logger } from '../lib/logger.js';
 import type { Raft } from '../raft/raft.js';
 import type { NodeId } from '../raft/types.js';
 import type { NodeOptions } from './options.js';
-import type { ClockRequest, ClockResponse, PeerMessage, PeerTransport } from './ports.js';
+import { isConnected, type ClockRequest, type ClockResponse, type PeerMessage, type PeerTransport } from './ports.js';
 
 export interface QuorumClockDeps {
   readonly raft: Pick<Raft, 'id' | 'conf'>;
@@ -100,7 +100,7 @@ export class QuorumClock {
 
   #request(to: NodeId): void {
     const { transport, boot, clock } = this.#deps;
-    if (transport.levelOf(to) === undefined) return;
+    if (!isConnected(transport, to)) return;
     transport.send(to, { kind: 'clockRequest', boot, sentAt: clock.now() });
   }
 

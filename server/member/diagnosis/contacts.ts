@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../lib/clock.js';
 import type { PeerStatsTable } from '../../stats/peer-stats.js';
-import type { PeerTransport } from '../../node/ports.js';
+import { isConnected, type PeerTransport } from '../../node/ports.js';
 import type { NodeId } from '../../raft/types.js';
 
 export interface ContactsDeps {
@@ -56,7 +56,7 @@ export class Contacts {
     // Count the leader's silence from its last message, so that later requests to the leader do not restart the count.
     if (isLeader && now - lastContactAt > electionMs / 2 && lastContactAt !== -Infinity)
       this.#expectedSince.set(peer, lastContactAt);
-    if (transport.levelOf(peer) === undefined) {
+    if (!isConnected(transport, peer)) {
       const lastSign = Math.max(lastContactAt, this.#connectedAt.get(peer) ?? -Infinity);
       // Report at least 1 ms of silence, because in the response 0 means that the peer was never reached.
       const silenceMs = lastSign === -Infinity ? undefined : Math.max(1, now - lastSign);

@@ -16,7 +16,7 @@ import type { StateHash } from '../../storage/state-hash.js';
 import { diskFailure, type Fatal } from '../fatal.js';
 import { LIMITS } from '../limits.js';
 import type { NodeOptions } from '../options.js';
-import type { PeerTransport, StateCheck } from '../ports.js';
+import { isConnected, type PeerTransport, type StateCheck } from '../ports.js';
 
 export interface HashCheckDeps {
   readonly raft: Pick<
@@ -107,7 +107,7 @@ export class HashCheck {
     const { raft, transport } = this.#deps;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       if (id === raft.id) continue;
-      if (transport.levelOf(id) === undefined) {
+      if (!isConnected(transport, id)) {
         this.#connected.delete(id);
         this.#newlyConnected.delete(id);
         this.#round?.hashes.delete(id);

@@ -15,7 +15,7 @@ import type { MemberInfo } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
 import { isBatch } from '../codec/entry-batch.js';
-import type { PeerTransport, RefusedForward } from '../ports.js';
+import { isConnected, type PeerTransport, type RefusedForward } from '../ports.js';
 
 export interface ConfChangesDeps {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'isConfKnown' | 'propose' | 'proposeConfChange' | 'status'>;
@@ -200,7 +200,7 @@ export class ConfChanges {
 
   #isConnected(id: NodeId): boolean {
     const { raft, transport } = this.#deps;
-    return id === raft.id || transport.levelOf(id) !== undefined;
+    return id === raft.id || isConnected(transport, id);
   }
 }
 
