@@ -125,9 +125,7 @@ export class LeaseRevoker {
     if (this.#closing.signal.aborted) return Promise.resolve();
     const forget = (): void => void this.#pending.delete(lease);
     // After a permanent error, the lease expires by itself.
-    const work = this.#pending.get(lease) ?? this.#revokeWhenSafe(lease, after).then(forget, forget);
-    this.#pending.set(lease, work);
-    return work;
+    return this.#pending.getOrInsertComputed(lease, () => this.#revokeWhenSafe(lease, after).then(forget, forget));
   }
 
   /** Cancels all retries and timers, and returns the leases that are not revoked yet. */

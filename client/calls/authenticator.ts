@@ -97,10 +97,9 @@ export class Authenticator implements Tokens {
 
   /** Concurrent calls share a request. */
   refresh(connection?: ManagedConnection, endpoint?: string): Promise<void> {
-    const login =
-      this.#logins.get(endpoint) ?? this.#obtain(connection, endpoint).finally(() => this.#logins.delete(endpoint));
-    this.#logins.set(endpoint, login);
-    return login;
+    return this.#logins.getOrInsertComputed(endpoint, () =>
+      this.#obtain(connection, endpoint).finally(() => this.#logins.delete(endpoint)),
+    );
   }
 
   /** Like `refresh`, but also resolves as soon as a concurrent `login` call succeeds at another member. */
@@ -202,13 +201,11 @@ export class Authenticator implements Tokens {
   }
 
   #request(connection: ManagedConnection, isGuarded: boolean, candidates: Candidates): Promise<string | Fault> {
-    const request =
-      this.#requests.get(connection) ??
+    return this.#requests.getOrInsertComputed(connection, () =>
       this.#authenticate(isGuarded ? this.#connections.guarded(connection) : connection, candidates).finally(() =>
         this.#requests.delete(connection),
-      );
-    this.#requests.set(connection, request);
-    return request;
+      ),
+    );
   }
 
   #authenticate(connection: Connection, [login, next, ...rest]: Candidates): Promise<string | Fault> {

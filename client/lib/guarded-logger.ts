@@ -19,13 +19,12 @@ export function guardedLogger(logger: Logger): Logger {
         retry();
       }
     };
-  const guarded = guards.get(logger) ?? {
+  const guarded = guards.getOrInsertComputed(logger, () => ({
     debug: guard('debug'),
     info: guard('info'),
     warn: guard('warn'),
     error: guard('error'),
-  };
-  guards.set(logger, guarded);
+  }));
   const observer = callbackObservers.get(logger);
   if (observer !== undefined) callbackObservers.set(guarded, observer);
   return guarded;

@@ -47,8 +47,7 @@ export const DISTINCT_WARNINGS_MAX = 100;
 
 /** Logs one warning per key and logger. For API misuse that would otherwise be reported on every call. */
 export function warnOnce(logger: Logger, key: string, message: string): void {
-  const before = warned.get(logger) ?? new Set();
-  warned.set(logger, before);
+  const before = warned.getOrInsertComputed(logger, () => new Set());
   if (before.has(key) || before.size >= DISTINCT_WARNINGS_MAX) return;
   before.add(key);
   logger.warn(message);
@@ -58,11 +57,10 @@ const warnedAt = new WeakMap<object, Map<string, number>>();
 
 /** Returns true at most once a minute for each logger and `key`, which must not contain user input. */
 export function isDueThisMinute(logger: object, now: number, key: string): boolean {
-  const times = warnedAt.get(logger) ?? new Map<string, number>();
+  const times = warnedAt.getOrInsertComputed(logger, () => new Map());
   const lastAt = times.get(key);
   if (lastAt !== undefined && now - lastAt < MINUTE_MS) return false;
   times.set(key, now);
-  warnedAt.set(logger, times);
   return true;
 }
 

@@ -274,14 +274,8 @@ export class Schedules {
 
 /** Returns the summaries of the schedules that have all their keys in `entries`. */
 function summariesOf(entries: readonly KeyValue[]): readonly ScheduleInfo[] {
-  const byName = new Map<string, KeyValue[]>();
-  for (const kv of entries) {
-    const name = scheduleOf(kv.key);
-    if (name === undefined) continue;
-    if (!byName.has(name)) byName.set(name, []);
-    byName.get(name)?.push(kv);
-  }
-  return [...byName].flatMap(([name, own]) => summaryOf(name, own) ?? []);
+  const byName = Map.groupBy(entries, ({ key }) => scheduleOf(key));
+  return [...byName].flatMap(([name, own]) => (name === undefined ? [] : (summaryOf(name, own) ?? [])));
 }
 
 /** Returns undefined if the keys under the schedule's prefix are not schedule records. */

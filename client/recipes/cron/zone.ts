@@ -73,12 +73,8 @@ export class Zone {
 const zones = new Map<string, Zone>();
 
 export function zoneOf(timezone: string): Zone {
-  const known = zones.get(timezone);
-  if (known !== undefined) return known;
   try {
-    const zone = new Zone(timezone);
-    zones.set(timezone, zone);
-    return zone;
+    return zones.getOrInsertComputed(timezone, () => new Zone(timezone));
   } catch (error) {
     throw error instanceof RangeError ? noTimezone(timezone, error) : error;
   }

@@ -65,14 +65,12 @@ export class Transaction {
     const id = this.#idOf(key, this.#reads);
     const written = this.#writes.get(id);
     if (written !== undefined) return written.entry;
-    const read =
-      this.#reads.get(id) ??
+    return this.#reads.getOrInsertComputed(id, () =>
       this.#read(key).catch((error: unknown) => {
         this.isCompacted ||= isQuorateError(error, 'COMPACTED');
         throw error;
-      });
-    this.#reads.set(id, read);
-    return read;
+      }),
+    );
   }
 
   /** Writes a key when the transaction commits. */

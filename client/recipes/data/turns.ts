@@ -80,11 +80,10 @@ export class Turns {
   }
 
   #join(key: Buffer): ContendedKey {
-    const keys = keysByClient.get(this.#deps.kv) ?? new Map<string, ContendedKey>();
+    const keys = keysByClient.getOrInsertComputed(this.#deps.kv, () => new Map());
     const id = key.toString('latin1');
     const contended = keys.get(id) ?? { key, contention: new Contention(), waiting: new Set() };
     keys.set(id, contended);
-    keysByClient.set(this.#deps.kv, keys);
     contended.contention.calls += 1;
     contended.waiting.add(this);
     this.#contended = contended;

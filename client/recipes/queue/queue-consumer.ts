@@ -179,7 +179,7 @@ export class QueueConsumer<Value> {
     const { concurrency } = this.#settings;
     const wanted = concurrency + this.#ahead.slots;
     if (open.size >= wanted || !this.#takesJobs) return;
-    const occupied = new Set([...open, ...this.#running.keys()]);
+    const occupied = open.union(this.#running);
     const used = Array.from({ length: wanted }, (_, at) =>
       at < concurrency ? at : FIRST_AHEAD_SLOT + at - concurrency,
     );
