@@ -38,7 +38,7 @@ export function parseTokenKind(text: string, durationMs: (text: string) => numbe
   if (kind === 'simple' && parts.length === 0) return 'simple';
   if (kind !== 'jwt') throw new Error('must be simple, or jwt followed by options');
   const options = new Map(parts.map((part) => [part.split('=', 1)[0] ?? '', part.slice(part.indexOf('=') + 1)]));
-  const unknown = [...options.keys()].find((name) => !OPTIONS.has(name));
+  const unknown = options.keys().find((name) => !OPTIONS.has(name));
   if (unknown !== undefined) throw new Error(`unknown jwt option "${unknown}": use ${[...OPTIONS].join(', ')}`);
   const algorithm = JWT_ALGORITHMS.find((name) => name === options.get('sign-method'));
   if (algorithm === undefined) throw new Error(`sign-method must be one of ${JWT_ALGORITHMS.join(', ')}`);

@@ -101,7 +101,7 @@ export class DevCluster {
   }
 
   #announceIfReady(): void {
-    if (this.#state !== 'starting' || ![...this.#running.keys()].every((member) => this.#serving.has(member))) return;
+    if (this.#state !== 'starting' || !this.#running.keys().every((member) => this.#serving.has(member))) return;
     this.#state = 'ready';
     this.#deps.printOut(readyText(this.#plan));
   }

@@ -52,10 +52,10 @@ function durationsOf(methods: readonly MethodStats[], isAnswered: boolean): Hist
 }
 
 function byType(calls: CallStats): ReadonlyMap<string, readonly MethodStats[]> {
-  const types = new Map<string, readonly MethodStats[]>();
+  const types = new Map<string, MethodStats[]>();
   for (const stats of [...calls.methods, ...calls.requests]) {
     const type = etcdRequestType(stats.name);
-    if (type !== undefined) types.set(type, [...(types.get(type) ?? []), stats]);
+    if (type !== undefined) types.getOrInsert(type, []).push(stats);
   }
   return types;
 }

@@ -172,8 +172,6 @@ export class CallStats {
   }
 
   #measure(known: Map<string, MethodStats>, name: string, type: CallType): MethodStats {
-    const stats = known.get(name) ?? new MethodStats(name, type, this.#slow);
-    known.set(name, stats);
-    return stats;
+    return known.getOrInsertComputed(name, () => new MethodStats(name, type, this.#slow));
   }
 }

@@ -46,12 +46,10 @@ export class Revocations {
   /** Like `problemOf` for the remote certificate of a verified connection, which a later revocation then closes. */
   watch(socket: TLSSocket): string | undefined {
     if (this.#settings.crlFile === '' || !socket.authorized || socket.destroyed) return undefined;
-    let serials = this.#connections.get(socket);
-    if (serials === undefined) {
-      serials = serialsOf(socket.getPeerCertificate(true));
-      this.#connections.set(socket, serials);
+    const serials = this.#connections.getOrInsertComputed(socket, () => {
       socket.once('close', () => this.#connections.delete(socket));
-    }
+      return serialsOf(socket.getPeerCertificate(true));
+    });
     return this.#includesAny(serials) ? REVOKED : undefined;
   }
 

@@ -102,9 +102,7 @@ export class JsonText {
 }
 
 function messageTextFor(type: DescMessage): MessageText {
-  const text = known.get(type) ?? new Map(type.fields.map((field) => [field.number, fieldText(field)]));
-  known.set(type, text);
-  return text;
+  return known.getOrInsertComputed(type, () => new Map(type.fields.map((field) => [field.number, fieldText(field)])));
 }
 
 function fieldText(field: DescField): FieldText {

@@ -227,11 +227,6 @@ function failingOf(state: PieceState, group: Group, now: number): readonly Faili
 
 /** A limit then omits items with a frequent error, such as an outage, and not the one with an error of its own. */
 export function rarestFirst(items: readonly ProblemItem[]): readonly ProblemItem[] {
-  const byError = new Map<string, ProblemItem[]>();
-  for (const item of items) {
-    const same = byError.get(item.error) ?? [];
-    same.push(item);
-    byError.set(item.error, same);
-  }
+  const byError = Map.groupBy(items, ({ error }) => error);
   return [...byError.values()].sort((a, b) => a.length - b.length).flat();
 }

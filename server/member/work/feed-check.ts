@@ -41,8 +41,7 @@ export class FeedCheck {
   }
 
   #search({ machine }: WorkState, cursor: KeyValue, prefix: ByteString, revision: number): number {
-    const search = this.#searches.get(cursor) ?? { next: undefined, changedAt: Infinity };
-    this.#searches.set(cursor, search);
+    const search = this.#searches.getOrInsert(cursor, { next: undefined, changedAt: Infinity });
     if (search.changedAt < Infinity) return search.changedAt;
     const end = exclusiveEnd(prefixKeyRange(prefix));
     search.next = machine.keyIndex.keys.scan(search.next ?? prefix, end, SEARCH_KEYS_MAX, (history, key) => {

@@ -71,9 +71,9 @@ function firstOf(items: readonly ProblemItem[]): Omit<FailingItems, 'set'> {
   for (const { item, error } of items) {
     if (bytes > TEXT_BYTES) break;
     const name = itemName(item);
-    const names = byError.get(error) ?? [];
+    const names = byError.getOrInsert(error, []);
     bytes += Buffer.byteLength(`${name}, ${names.length === 0 ? error : ''}`);
-    byError.set(error, [...names, name]);
+    names.push(name);
     count += 1;
   }
   return { count, text: [...byError].map(([error, names]) => `${names.join(', ')}: ${error}`).join('; ') };

@@ -51,8 +51,7 @@ export async function checkQueueSchedules(
     if (delay === 'unknown' && consumersHaveChanged) continue;
     count += 1;
     ageMs = Math.max(ageMs, search.now - dueAt);
-    const items = named.get(delay) ?? [];
-    named.set(delay, items);
+    const items = named.getOrInsert(delay, []);
     if (items.length < NAMED_MAX)
       items.push({ item: encodeURIComponent(id), failures: 0, client: '', error: DELAY_TEXTS[delay] });
   }

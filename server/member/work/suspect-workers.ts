@@ -42,8 +42,7 @@ export class SuspectWorkers {
     const sets = new Map<ByteString, readonly StoredWorker[]>();
     for (const [id, suspect] of this.#suspects) {
       const { prefix, client, revision } = suspect;
-      const workers = sets.get(prefix) ?? workersOf(state, prefix);
-      sets.set(prefix, workers);
+      const workers = sets.getOrInsertComputed(prefix, () => workersOf(state, prefix));
       const isBlamed = workers.some(({ record }) => record.stalled === true && nameOf(record) === client);
       suspect.isLosing = workers.some(({ record }) => record.stalled !== true);
       // A trial that fails together with all other workers has met an outage.

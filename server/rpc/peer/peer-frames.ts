@@ -203,9 +203,7 @@ function leaseToWire(message: LeaseQuestions | LeaseAnswers): WireFrame {
     const callers = new Map<string, number>();
     const placeOf = (caller: string | undefined): number => {
       if (caller === undefined) return 0;
-      const place = callers.get(caller) ?? callers.size + 1;
-      callers.set(caller, place);
-      return place;
+      return callers.getOrInsert(caller, callers.size + 1);
     };
     const questions = message.asks.map(({ number, id, renew, caller, binding }) => {
       return { number: BigInt(number), id, renew, caller: placeOf(caller), binding };

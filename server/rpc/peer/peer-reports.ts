@@ -89,9 +89,7 @@ export class PeerReports {
 
   /** Fetches a peer's report. Never rejects. Concurrent calls share one request, so clients cannot flood a peer. */
   fetch(peer: bigint): Promise<PeerReport> {
-    const report = this.#pending.get(peer) ?? this.#request(peer).finally(() => this.#pending.delete(peer));
-    this.#pending.set(peer, report);
-    return report;
+    return this.#pending.getOrInsertComputed(peer, () => this.#request(peer).finally(() => this.#pending.delete(peer)));
   }
 
   async #request(peer: bigint): Promise<PeerReport> {

@@ -50,7 +50,7 @@ export class HeldStore {
   /** Whether a listing of the directory gives a reason to call `isOpenedElsewhere`, which costs a read. */
   hasNewerManifest({ manifests }: FolderNames): boolean {
     const own = this.#manifest;
-    return own !== undefined && [...manifests.keys()].some((number) => number > own.number);
+    return own !== undefined && manifests.keys().some((number) => number > own.number);
   }
 
   /** Whether another process has opened the store since this engine did. */

@@ -52,7 +52,7 @@ export class RestartFiles {
       const shortTables = await this.#findShortTables(manifest, await this.#folder.names());
       // A running compaction may have deleted a table, which it first removes from the manifest.
       const { tables } = (await readManifest()) ?? manifest;
-      if ([...shortTables.keys()].some((number) => tables.has(number))) return false;
+      if (shortTables.keys().some((number) => tables.has(number))) return false;
       return (await this.#findLostWriteAccess()) === undefined;
     } catch {
       return false;
@@ -106,7 +106,7 @@ export class RestartFiles {
   async #findShortKnownTable(): Promise<string | undefined> {
     const known = this.#known;
     const names = await this.#folder.names();
-    if (known === undefined || [...names.tables.keys()].some((number) => !known.tables.has(number))) return undefined;
+    if (known === undefined || names.tables.keys().some((number) => !known.tables.has(number))) return undefined;
     const [first] = (await this.#findShortTables(known, names)).values();
     return first;
   }
