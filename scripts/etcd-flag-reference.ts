@@ -82,9 +82,9 @@ type Flag = readonly [name: string, note: string];
 
 /** Flags with the same note share a row. */
 function table(flags: readonly Flag[]): string {
-  const names = new Map<string, readonly string[]>();
+  const names = new Map<string, string[]>();
   for (const [name, note] of flags.toSorted(([a], [b]) => (a < b ? -1 : 1)))
-    names.set(note, [...(names.get(note) ?? []), `\`--${name}\``]);
+    names.getOrInsert(note, []).push(`\`--${name}\``);
   const rows = [...names].map(([note, group]) => [
     group.join(', '),
     `${note.replace(/--[a-z-]+|\S*[_/][^\s.]*/g, '`$&`')}.`,

@@ -84,9 +84,7 @@ export class Request {
     const open = (namespace: string): Client => {
       if (this.overrun !== undefined) throw this.overrun;
       const options = { timeout: TIMEOUT_MS, logger: silentLogger, ...(namespace !== '' && { namespace }) };
-      const client = this.#clients.get(namespace) ?? createSessionlessClient({ inProcess }, options);
-      this.#clients.set(namespace, client);
-      return client;
+      return this.#clients.getOrInsertComputed(namespace, () => createSessionlessClient({ inProcess }, options));
     };
     const namespace = this.text('namespace');
     this.client = open('');

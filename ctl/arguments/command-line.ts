@@ -25,7 +25,7 @@ export function readCommandLine(args: readonly string[], commands: readonly Comm
   try {
     const line = split(args, commands, true);
     const taken = optionsFor(line.command).map(({ name }) => name);
-    const foreign = [...line.values.keys()].find((name) => !taken.includes(name));
+    const foreign = line.values.keys().find((name) => !taken.includes(name));
     if (line.command !== undefined && foreign !== undefined) throw new OptionError(`--${foreign}`);
     return line;
   } catch (error) {

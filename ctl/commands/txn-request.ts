@@ -53,7 +53,7 @@ export function parseRequest(line: string): Op<unknown> {
   const request = requests.get(name);
   if (request === undefined)
     throw usageError('expected put, get or del', 'empty lines separate conditions, then and else');
-  const unknown = [...flags.keys()].find((flag) => !request.flags.includes(flag));
+  const unknown = flags.keys().find((flag) => !request.flags.includes(flag));
   if (unknown !== undefined)
     throw usageError(`${name} does not take --${unknown}`, `it takes --${request.flags.join(', --')}`);
   if (args.length > 2) throw usageError('too many arguments', 'quote a key or value that contains spaces');

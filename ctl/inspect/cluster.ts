@@ -64,10 +64,9 @@ export class Cluster {
   /** Reuses the client of `key`, so that `--watch` does not accumulate connections. */
   #adminNamed(key: string, addresses: readonly string[], auth: Target['auth']): Admin {
     const { tls, timeoutMs: timeout } = this.target;
-    const admin =
-      this.#admins.get(key) ??
-      createAdmin(addresses, { timeout, logger: SILENT, ...(tls && { tls }), ...(auth && { auth }) });
-    this.#admins.set(key, admin);
+    const admin = this.#admins.getOrInsertComputed(key, () =>
+      createAdmin(addresses, { timeout, logger: SILENT, ...(tls && { tls }), ...(auth && { auth }) }),
+    );
     if (this.#signal.aborted) admin.close();
     return admin;
   }

@@ -47,8 +47,7 @@ export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
       if (count >= LINKS_MAX) break;
       const from = identityOf(waiter);
       const who = describeClient(waiter);
-      const own = links.get(from) ?? [];
-      links.set(from, own);
+      const own = links.getOrInsert(from, []);
       for (const holder of holders) {
         const { token, remainingMs } = holder;
         if (identityOf(holder) !== from)

@@ -38,8 +38,7 @@ export function mergeEvents(members: readonly Pick<MemberView, 'name' | 'events'
   return observed.filter((event) => {
     const [member = ''] = event.members;
     const subject = `${event.kind} ${subjectOf(event)}`;
-    const earlier = bySubject.get(subject) ?? [];
-    bySubject.set(subject, earlier);
+    const earlier = bySubject.getOrInsert(subject, []);
     const original = earlier.find((one) => isSame(one, event) && !one.members.includes(member));
     if (original === undefined) earlier.push(event);
     else original.members.push(member);

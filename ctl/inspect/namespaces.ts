@@ -42,8 +42,7 @@ export async function scanNamespaces(admin: Admin, layout: KeyLayout): Promise<N
   for (const object of answer.response.objects) {
     const [namespace, name] = [tryDecodeUtf8(object.namespace), tryDecodeUtf8(object.name)];
     if (namespace === undefined || name === undefined) continue;
-    if (!names.has(namespace)) names.set(namespace, []);
-    names.get(namespace)?.push(name);
+    names.getOrInsert(namespace, []).push(name);
   }
   const gap = answer.response.isComplete ? undefined : "the member's index of names is full or being rebuilt";
   return { ...limited([...names.keys()].filter(Boolean), gap), names };

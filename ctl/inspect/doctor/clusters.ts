@@ -19,7 +19,7 @@ export function clusterFindings({
     .map(({ clusterId, address }): EndpointCluster => ({ clusterId: formatId(clusterId), address }));
   const clusters = new Map<string, Set<string>>();
   for (const { clusterId, address } of [...endpoints, ...peers, ...callers])
-    clusters.set(clusterId, (clusters.get(clusterId) ?? new Set<string>()).add(address));
+    clusters.getOrInsert(clusterId, new Set()).add(address);
   if (clusters.size <= 1) return [];
   const headline = `the endpoints belong to ${clusters.size} different clusters`;
   const list = [...clusters].map(([id, addresses]) => `cluster ${id} at ${[...addresses].join(', ')}`);

@@ -21,8 +21,7 @@ export function listOf(title: string, items: readonly FindingItem[], count = ite
 
 /** Groups `items`, which are some of `count`, by their errors. It names the rarest errors, and then the most frequent one. */
 export function errorsText(items: readonly FindingItem[], count: number): string {
-  const byError = new Map<string, FindingItem[]>();
-  for (const item of items) byError.set(item.error, [...(byError.get(item.error) ?? []), item]);
+  const byError = Map.groupBy(items, ({ error }) => error);
   const groups = [...byError].sort(([, a], [, b]) => a.length - b.length);
   const shown = groups.length > ERRORS_MAX ? [...groups.slice(0, ERRORS_MAX - 1), ...groups.slice(-1)] : groups;
   const others = shown.reduce((left, [, same]) => left - same.length, count);

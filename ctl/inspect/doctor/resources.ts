@@ -158,7 +158,7 @@ function advisories(members: readonly MemberView[]): readonly Finding[] {
 function namesBy(members: readonly MemberView[], textsOf: (member: MemberView) => readonly string[]) {
   const names = new Map<string, string[]>();
   for (const member of members) {
-    for (const text of textsOf(member)) names.set(text, [...(names.get(text) ?? []), member.name]);
+    for (const text of textsOf(member)) names.getOrInsert(text, []).push(member.name);
   }
   return names;
 }
