@@ -47,9 +47,7 @@ export class ItemOwners {
       if (directory !== OWNERS) continue;
       const change = this.#describe(event, textOf(prefix.slice(0, -1)));
       const groupId = `${change.before} ${change.after}`;
-      const group = groups.get(groupId) ?? { ...change, ids: [] };
-      groups.set(groupId, group);
-      group.ids.push(textOf(id));
+      groups.getOrInsertComputed(groupId, () => ({ ...change, ids: [] })).ids.push(textOf(id));
     }
     return [...groups.values()].map(({ before, after, isRoutine, ids }) => ({
       text: `${before} ${itemsText(ids)} ${after}`,

@@ -135,8 +135,7 @@ export class Coverage {
     return kinds.flatMap((kind) => {
       const key = `${kind} ${point}`;
       if (!isUseful(kind, step) || (!isAddable && !this.#pairs.has(key))) return [];
-      const pair = this.#pairs.get(key) ?? newPair(point, kind, placed);
-      this.#pairs.set(key, pair);
+      const pair = this.#pairs.getOrInsertComputed(key, () => newPair(point, kind, placed));
       pair.rank = Math.min(pair.rank, rankOf(step, kind, isHolder));
       if (pair.lastRun < this.#run) pair.runs += 1;
       pair.lastRun = this.#run;

@@ -47,8 +47,7 @@ function replace([owner, name, handler]: Replacement, proxies: Map<unknown, AnyF
   const original: unknown = Reflect.get(owner, name);
   if (typeof original !== 'function') return () => undefined;
   const descriptor = Object.getOwnPropertyDescriptor(owner, name);
-  const value = proxies.get(original) ?? new Proxy(original as AnyFunction, handler);
-  proxies.set(original, value);
+  const value = proxies.getOrInsertComputed(original, () => new Proxy(original as AnyFunction, handler));
   const enumerable = descriptor?.enumerable ?? false;
   Object.defineProperty(owner, name, { value, enumerable, writable: true, configurable: true });
   return () => {

@@ -96,8 +96,7 @@ export class VirtualTimer {
   }
 
   [Symbol.toPrimitive](): number {
-    const timers = timersById.get(this.#instance) ?? new Map<number, VirtualTimer>();
-    timersById.set(this.#instance, timers.set(this.#id, this));
+    timersById.getOrInsertComputed(this.#instance, () => new Map()).set(this.#id, this);
     return this.#id;
   }
 

@@ -71,8 +71,7 @@ export class DependencyProxies {
 
   #proxyOf<Target extends object>(wrapped: Target): Target {
     const target = unwrap(wrapped, 0) as object;
-    const proxy = this.#proxies.get(target) ?? new Proxy(target, this.#handler);
-    this.#proxies.set(target, proxy);
+    const proxy = this.#proxies.getOrInsertComputed(target, () => new Proxy(target, this.#handler));
     originals.set(proxy, target);
     return proxy as Target;
   }
@@ -151,14 +150,10 @@ export class DependencyProxies {
   #bindListener(listener: unknown): unknown {
     const process = currentInstance.getStore()?.process;
     if (process === undefined || typeof listener !== 'function') return listener;
-    const known = this.#listeners.get(process) ?? new WeakMap<object, Method>();
-    const bound =
-      known.get(listener) ??
-      function (this: unknown, ...args: unknown[]): void {
-        process.run(() => void Reflect.apply(listener, this, args));
-      };
-    this.#listeners.set(process, known.set(listener, bound));
-    return bound;
+    const known = this.#listeners.getOrInsertComputed(process, () => new WeakMap());
+    return known.getOrInsert(listener, function (this: unknown, ...args: unknown[]): void {
+      process.run(() => void Reflect.apply(listener, this, args));
+    });
   }
 
   #call(name: string, self: unknown, invoke: Method, args: unknown[], builtAt?: Place): unknown {
@@ -195,8 +190,7 @@ export class DependencyProxies {
 
   #start(name: string, self: unknown, invoke: Method, args: readonly unknown[], step: Step | undefined): unknown {
     const owner = currentInstance.getStore()?.process ?? this;
-    const synchronousCalls = this.#synchronousCalls.get(owner) ?? { count: 0 };
-    this.#synchronousCalls.set(owner, synchronousCalls);
+    const synchronousCalls = this.#synchronousCalls.getOrInsert(owner, { count: 0 });
     const result = new TrackedCall(this.#callDeps, synchronousCalls, step, self, name).start(invoke, args);
     const builder = originals.get(result as object);
     this.#subclasses.waitFor(builder);
