@@ -30,7 +30,12 @@ export function keepRare<Item>(items: readonly Item[], max: number, of: (item: I
 /** Orders items round-robin by their group's segment at `depth`, and likewise by the deeper segments. */
 function inTurns(items: readonly Grouped[], depth: number): readonly Grouped[] {
   if (items.length < 2 || items.every(({ group }) => group.length <= depth)) return items;
-  const branches = Map.groupBy(items, ({ group }) => group[depth]);
+  const branches = new Map<string | undefined, Grouped[]>();
+  for (const item of items) {
+    const branch = branches.get(item.group[depth]) ?? [];
+    branch.push(item);
+    branches.set(item.group[depth], branch);
+  }
   return [...branches.values()]
     .flatMap((branch) => inTurns(branch, depth + 1).map((item, turn) => ({ item, turn })))
     .sort((a, b) => a.turn - b.turn)

@@ -102,7 +102,9 @@ export class JsonText {
 }
 
 function messageTextFor(type: DescMessage): MessageText {
-  return known.getOrInsertComputed(type, () => new Map(type.fields.map((field) => [field.number, fieldText(field)])));
+  const text = known.get(type) ?? new Map(type.fields.map((field) => [field.number, fieldText(field)]));
+  known.set(type, text);
+  return text;
 }
 
 function fieldText(field: DescField): FieldText {
