@@ -3,7 +3,7 @@
 name: quorate
 
 x-member: &member
-  image: quorate:0.11.0
+  image: quorate:0.12.0
   # No registry has this image. Only quorate-0 builds it, because parallel builds of one tag conflict.
   pull_policy: never
   restart: unless-stopped

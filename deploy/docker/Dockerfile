@@ -1,6 +1,6 @@
 # Image of one member, for amd64 and arm64. Build it from the repository root:
 #
-#   docker build -f deploy/docker/Dockerfile -t quorate:0.11.0 .
+#   docker build -f deploy/docker/Dockerfile -t quorate:0.12.0 .
 #
 # Compiling RocksDB takes about ten minutes on two cores. `--build-arg ENGINE=classic-level` builds an image without it.
 # For a reproducible release build, pin both base images by digest.
@@ -52,7 +52,7 @@ USER 65532:65532
 # The other half is for the Raft log, disk buffers, requests and responses.
 ENTRYPOINT ["node", "--max-old-space-size-percentage=50", "/usr/lib/quorate/dist/server/quorate.cjs"]
 
-ARG VERSION=0.11.0
+ARG VERSION=0.12.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="Quorate" \
   org.opencontainers.image.description="Coordination service for Node.js that speaks etcd's v3 API" \

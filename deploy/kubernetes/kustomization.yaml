@@ -10,4 +10,4 @@ resources:
 # Set newName and newTag to the image in your registry, here or in an overlay.
 images:
   - name: quorate
-    newTag: 0.11.0
+    newTag: 0.12.0

@@ -23,7 +23,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: restore
-      image: quorate:0.11.0
+      image: quorate:0.12.0
       # Process 1 ignores SIGTERM unless it has a handler.
       command: [sh, -c, 'trap "exit 0" TERM; sleep infinity & wait']
       env:

@@ -26,7 +26,7 @@ export const FEATURE_LEVEL = 10;
 export const FLOOR_LEVEL = 9;
 
 /** The only release that can run beside this one, with the highest feature level that it supports. */
-export const PREVIOUS_RELEASE = { version: '0.10', commit: '1df4142c', level: 9 } as const;
+export const PREVIOUS_RELEASE = { version: '0.11', commit: 'e4738db3', level: 10 } as const;
 
 /** The instruction for the operator of a cluster with a member below the floor. */
 const UPGRADE_TOGETHER = 'stop all members, upgrade them together, and start them again';

@@ -31,7 +31,7 @@ const compilers = [
   },
 ];
 const packages = ['quorate', '@quorate/client'];
-const archiveOf = (name: string): string => `${name.replace('@', '').replace('/', '-')}-0.11.0.tgz`;
+const archiveOf = (name: string): string => `${name.replace('@', '').replace('/', '-')}-0.12.0.tgz`;
 
 /** Returns a package's transitive run-time dependencies. */
 async function dependenciesOf(name: string, seen = new Set<string>()): Promise<ReadonlySet<string>> {

@@ -205,7 +205,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     const first = await setOf(ownChart);
     const next = await setOf(await chartWith(/^appVersion: .*$/m, 'appVersion: 7.0.0'));
     expect(JSON.stringify(next)).toContain('quorate:7.0.0');
-    expect(JSON.parse(JSON.stringify(next).replaceAll('quorate:7.0.0', 'quorate:0.11.0'))).toEqual(first);
+    expect(JSON.parse(JSON.stringify(next).replaceAll('quorate:7.0.0', 'quorate:0.12.0'))).toEqual(first);
   });
 
   it.each([

@@ -175,7 +175,7 @@ it('compose.yaml configures three members with the same initial cluster', async 
 it('compose.yaml builds the image in exactly one service, and never pulls it from a registry', async () => {
   const services = Object.values<object>(parse(await read('compose.yaml'), { merge: true }).services);
   expect(services.filter((service) => 'build' in service)).toHaveLength(1);
-  for (const service of services) expect(service).toMatchObject({ image: 'quorate:0.11.0', pull_policy: 'never' });
+  for (const service of services) expect(service).toMatchObject({ image: 'quorate:0.12.0', pull_policy: 'never' });
 });
 
 it('compose.yaml has no space in its health check, because Podman 4.3 splits arguments there', async () => {

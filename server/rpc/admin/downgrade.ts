@@ -10,7 +10,7 @@ import {
 import { PREVIOUS_RELEASE } from '../../lib/feature-level.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 
-/** A version, optionally with the release's commit as build metadata: `0.10` or `0.10.0+1df4142c`. */
+/** A version, optionally with the release's commit as build metadata: `0.11` or `0.11.0+e4738db3`. */
 const VERSION = /^v?(\d+\.\d+)(?:\.\d+)?(?:\+(\w+))?$/;
 
 /** Throws unless the downgrade's target release supports `level`, the version of the features the cluster uses. */

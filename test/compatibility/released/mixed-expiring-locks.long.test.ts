@@ -72,7 +72,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('expiring locks and the
           .stdout;
       const client = await open(endpoint());
       const { token } = await client.mutex('order/42').acquire(expiry);
-      expect(await ctl('version')).toContain('0.10.0');
+      expect(await ctl('version')).toContain('0.11.0');
       expect(await ctl('locks', 'list')).toContain('order/42');
       expect(await ctl('locks', 'show', 'order/42')).toContain(String(token));
       expect(await ctl('doctor')).not.toContain('order/42');

@@ -18,8 +18,8 @@ const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../../..');
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate-released');
 
-/** The commit of 0.10.0, whose members and clients run beside this build. */
-export const PREVIOUS_RELEASE = '1df4142c';
+/** The commit of 0.11.0, whose members and clients run beside this build. */
+export const PREVIOUS_RELEASE = 'e4738db3';
 /** The commit of 0.9.0, the newest release whose members this build refuses. */
 export const REFUSED_RELEASE = '285f7154';
 type Release = typeof PREVIOUS_RELEASE | typeof REFUSED_RELEASE;

@@ -131,9 +131,9 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       return content;
     }
 
+    const ifRecorded = (archive: string) => (existsSync(releasedFile(release, `${archive}.tgz`)) ? [archive] : []);
     const archives = [
-      { archive: 'one-rocksdb', members: 1 },
-      ...(backedUp === 'one-classic' ? [{ archive: 'one-classic', members: 1 }] : []),
+      ...[...ifRecorded('one-rocksdb'), ...ifRecorded('one-classic')].map((archive) => ({ archive, members: 1 })),
       { archive: 'three-classic', members: 3 },
     ];
     const [cheapest] = archives.filter(({ archive }) => hasRocksdb || !archive.endsWith('rocksdb'));
@@ -148,8 +148,6 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         await checkSample(release, endpointsOf(specs), 'read');
       },
     );
-
-    const ifRecorded = (archive: string) => (existsSync(releasedFile(release, `${archive}.tgz`)) ? [archive] : []);
 
     it.for(ifRecorded('forced'))('the %s cluster opens with all data, and continues its tokens', async (archive) => {
       const [spec] = (await unpackMembers(archive, 1, root, release)) as [MemberSpec];

@@ -31,6 +31,7 @@ const PEER_PORTS = {
   '7f2a11ac': 32_010,
   '285f7154': 32_110,
   '1df4142c': 32_210,
+  e4738db3: 32_310,
 };
 
 /** The commit of every release, oldest first. */

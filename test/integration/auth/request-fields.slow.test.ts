@@ -38,7 +38,7 @@ const SAMPLES: Readonly<Record<string, JsonObject>> = {
   AuthUserAddRequest: { name: 'a' },
   AuthRoleGrantPermissionRequest: { perm: { key: KEY } },
   AlarmRequest: { action: 'ACTIVATE', alarm: 'NOSPACE' },
-  DowngradeRequest: { version: '0.10' },
+  DowngradeRequest: { version: '0.11' },
   MemberAddRequest: { peerURLs: PEER_URLS },
   MemberUpdateRequest: { ID: 1, peerURLs: PEER_URLS },
   LeaderKey: { key: KEY, lease: 1 },

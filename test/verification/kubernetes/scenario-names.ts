@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 import { ownVersion } from '../../../common/platform/package-root.js';
 
 export const VERSION = ownVersion();
-export const RELEASED = { commit: '1df4142c', version: '0.10.0' } as const;
+export const RELEASED = { commit: 'e4738db3', version: '0.11.0' } as const;
 export const SCENARIOS = ['helm', 'kustomize', 'released', 'nodes'] as const;
 export type ScenarioName = (typeof SCENARIOS)[number];
 

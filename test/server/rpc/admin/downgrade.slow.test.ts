@@ -21,24 +21,24 @@ function useLevel(featureLevel: number): void {
   fixture.member.onStatus = { ...fixture.member.onStatus, featureLevel };
 }
 
-it.each(['0.10', 'v0.10.0', '0.10.0+1df4142c'])(
+it.each(['0.11', 'v0.11.0', '0.11.0+e4738db3'])(
   'Maintenance.Downgrade accepts the previous release (%s) unless the cluster uses a later feature level',
   async (release) => {
-    useLevel(9);
-    expect([await downgrade(release), await downgrade(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
     useLevel(10);
+    expect([await downgrade(release), await downgrade(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
+    useLevel(11);
     expect(await downgrade(release)).toBe('etcdserver: invalid downgrade target version');
   },
 );
 
 it('Maintenance.Downgrade names the previous release when it rejects an earlier one', () => {
-  expect(() => checkDowngrade({ action: Action.VALIDATE, version: '0.9' }, 0)).toThrow(
-    '0.9 is not the previous release of Quorate, 0.10.0+1df4142c',
+  expect(() => checkDowngrade({ action: Action.VALIDATE, version: '0.10' }, 0)).toThrow(
+    '0.10 is not the previous release of Quorate, 0.11.0+e4738db3',
   );
 });
 
 it.each([
-  ['0.10.0+285f7154', Action.VALIDATE, 'etcdserver: invalid downgrade target version'],
+  ['0.11.0+1df4142c', Action.VALIDATE, 'etcdserver: invalid downgrade target version'],
   ['3.4.0', Action.VALIDATE, 'etcdserver: invalid downgrade target version'],
   ['', Action.VALIDATE, 'etcdserver: wrong downgrade target version format'],
   ['0.1-rc', Action.ENABLE, 'etcdserver: wrong downgrade target version format'],
