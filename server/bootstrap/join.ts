@@ -76,7 +76,7 @@ async function pollUntilAdded(
         later?.record({ peerUrls: [url], response: description });
         // That peer has not bootstrapped or joined a cluster yet.
         if (description.members.length === 0) throw new Error('has no data yet');
-        await checkClusterRelease({ url, certificates }, description);
+        checkClusterRelease(url, description);
         if (config.joinsByItself) {
           await requestAdmission({ url, certificates }, { name: config.name, peerUrls: [...own] });
           // Fetch the member list again, because the first one may be stale. After handling the join request, the peer

@@ -178,7 +178,7 @@ async function join(target: PeerTarget, restore: PendingRestore): Promise<Joined
     if (obstacle !== undefined) throw new Error(obstacle);
     return description;
   };
-  await checkClusterRelease(target, await describe());
+  checkClusterRelease(target.url, await describe());
   await requestAdmission(target, { name, peerUrls: [...peerUrls] });
   const joined = joinedAs(peerUrls, await describe());
   if (joined === undefined) throw new Error('has not added this member yet');

@@ -1,5 +1,4 @@
 /** Feature levels, which version the commands and records of a cluster (adr/0013). */
-import { memberName } from './member-name.js';
 
 /**
  * The highest feature level that this release supports. It rises with each release that adds a command, a field or a record that
@@ -23,7 +22,7 @@ import { memberName } from './member-name.js';
 export const FEATURE_LEVEL = 10;
 
 /** Every member must support this level, and a leader raises the cluster to it. It is at most the previous release's. */
-export const FLOOR_LEVEL = 9;
+export const FLOOR_LEVEL = 10;
 
 /** The only release that can run beside this one, with the highest feature level that it supports. */
 export const PREVIOUS_RELEASE = { version: '0.11', commit: 'e4738db3', level: 10 } as const;
@@ -31,10 +30,10 @@ export const PREVIOUS_RELEASE = { version: '0.11', commit: 'e4738db3', level: 10
 /** The instruction for the operator of a cluster with a member below the floor. */
 const UPGRADE_TOGETHER = 'stop all members, upgrade them together, and start them again';
 
-/** Returns why a member that announces `level` is refused, or undefined if it supports the floor. */
-export function floorRefusal(member: bigint, level: number): string | undefined {
-  if (level >= FLOOR_LEVEL) return undefined;
-  const found = `${memberName(member)} runs a release before ${PREVIOUS_RELEASE.version}.0 (feature level ${level}, at least ${FLOOR_LEVEL} is required)`;
+/** Returns why `peer` is refused, or undefined if it supports the floor. A peer that states no `level` is below the floor. */
+export function floorRefusal(peer: string, level: number | undefined): string | undefined {
+  if (level !== undefined && level >= FLOOR_LEVEL) return undefined;
+  const found = `${peer} runs a release before ${PREVIOUS_RELEASE.version}.0 (feature level ${FLOOR_LEVEL} is required)`;
   return `${found}, which allows no rolling upgrade to this release: ${UPGRADE_TOGETHER}`;
 }
 

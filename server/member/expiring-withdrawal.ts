@@ -14,8 +14,8 @@ import type { StateMachine } from '../state/state-machine.js';
 const NO_WITHDRAWAL: GrantReleaseCommand = { kind: 'grantRelease', attempt: '', to: '', unlessExtended: true };
 
 /**
- * Resolves when this member has applied WITHDRAWAL_LEVEL, or when the leader has refused that level. It does not raise the
- * level for a renewed lock.
+ * Resolves when this member has applied WITHDRAWAL_LEVEL, or when the leader has refused that level. A leader of 0.11.0
+ * raises the level only on first use, and refuses while a member is down. A renewed lock does not need the level.
  */
 export function reachWithdrawalLevel(
   node: RaftNode,
@@ -28,7 +28,7 @@ export function reachWithdrawalLevel(
   if (level >= WITHDRAWAL_LEVEL || isRenewed) return Promise.resolve();
   return new Promise((resolve, reject) => {
     const failed = (error: QuorateError): void => {
-      if (error.code === 'UNIMPLEMENTED' || error.code === 'NOT_ENOUGH_STARTED') resolve();
+      if (error.code === 'NOT_ENOUGH_STARTED') resolve();
       // The withdrawal itself has not been proposed, so its outcome is known.
       else if (error.code === 'OUTCOME_UNKNOWN')
         reject(new QuorateError('DEADLINE_EXCEEDED', 'the feature level was not raised in time'));

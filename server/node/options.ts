@@ -1,6 +1,6 @@
 /** Settings of the node. Durations are in milliseconds. */
 import { assert } from '#common/assert.js';
-import { FEATURE_LEVEL } from '../lib/feature-level.js';
+import { FEATURE_LEVEL, FLOOR_LEVEL } from '../lib/feature-level.js';
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.js';
 import type { NodeId } from '../raft/types.js';
 import { levelOf } from '../state/command-level.js';
@@ -84,8 +84,10 @@ export function raftConfig(options: NodeOptions, id: NodeId, boot: number): Raft
 /** A release's feature levels, which version the log commands. Tests substitute others to imitate other releases. */
 export interface Features {
   readonly known: number;
+  /** The feature level to which a leader raises the cluster as soon as it is elected. */
+  readonly floor: number;
   /** Returns the feature level that the cluster must reach before `command` may be appended to the log. */
   readonly levelOf: (command: Command) => number;
 }
 
-export const FEATURES: Features = { known: FEATURE_LEVEL, levelOf };
+export const FEATURES: Features = { known: FEATURE_LEVEL, floor: FLOOR_LEVEL, levelOf };

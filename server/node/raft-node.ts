@@ -4,7 +4,6 @@
  * handles all input since the previous iteration.
  */
 import type { ClientPresence } from '../lib/client-presence.js';
-import { FLOOR_LEVEL } from '../lib/feature-level.js';
 import { USUAL_BUDGET } from '../lib/memory-budget.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { ConfChange } from '../raft/membership.js';
@@ -391,7 +390,7 @@ export class RaftNode implements PeerReceiver {
     const { clock, options } = this.#deps;
     const startedAt = clock.now();
     let hasAppended = false;
-    if (this.#raft.role === 'leader') this.#level.reach(FLOOR_LEVEL);
+    if (this.#raft.role === 'leader') this.#level.reach(this.#features.floor);
     this.#router.placeWaiting(startedAt);
     this.#leases.step(startedAt);
     this.#reads.startRound(startedAt);

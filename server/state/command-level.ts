@@ -1,6 +1,6 @@
 /**
  * Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged.
- * Levels up to the floor matter in forwarded proposals: a leader of 0.10.0 raises the cluster's level by them.
+ * Levels up to the floor matter in forwarded proposals: a leader of 0.11.0 raises the cluster to level 10 by them.
  */
 import { NAMES_PER_SMALL_ENTRY_MAX } from './grant/grant-limits.js';
 import { commandFacts, EXPIRING_LOCK_LEVEL, WITHDRAWAL_LEVEL } from './model/command-kinds.js';

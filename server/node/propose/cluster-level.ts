@@ -3,7 +3,6 @@
  * rises when a command first needs it, so members can be downgraded until a new feature is used. The leader appends the
  * new level before the command, so every member applies the level first.
  */
-import { FLOOR_LEVEL } from '../../lib/feature-level.js';
 import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
 import type { Raft } from '../../raft/raft.js';
@@ -17,7 +16,7 @@ import type { Refusal } from './conf-changes.js';
 export interface ClusterLevelDeps {
   readonly raft: Pick<Raft, 'id' | 'term' | 'conf' | 'proposeOwn'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly features: Pick<Features, 'known'>;
+  readonly features: Pick<Features, 'known' | 'floor'>;
   readonly state: () => { readonly machine: Pick<StateMachine, 'level'>; readonly applied: EntryId };
   readonly encode: (command: Command) => Uint8Array;
   readonly logger: Pick<Logger, 'info'>;
@@ -46,12 +45,12 @@ export class ClusterLevel {
    * may be appended next. Above the floor, every member must be connected and support `level`.
    */
   reach(level: number): LevelResult {
-    const { raft, state, logger } = this.#deps;
+    const { raft, features, state, logger } = this.#deps;
     const { machine, applied } = state();
     if (level <= machine.level) return 'reached';
     if (this.#raised.term === raft.term && level <= this.#raised.level) return 'reached';
     // The peer handshake admits only members that support the floor.
-    if (level <= FLOOR_LEVEL) return this.#raise(FLOOR_LEVEL) ? 'reached' : 'later';
+    if (level <= features.floor) return this.#raise(features.floor) ? 'reached' : 'later';
     // An unapplied entry of an earlier leader may raise the feature level, so wait until one of this term is applied.
     if (applied.term !== raft.term) return 'later';
     const refusal = this.#whyNot(level);

@@ -104,7 +104,7 @@ export function helloRefusal(
   }
   if (hello.from === identity.memberId) return 'the sender claims the ID of this member';
   // An unknown member ID is accepted: the sender may have been added a moment ago, and may even be the leader.
-  return floorRefusal(hello.from, hello.level);
+  return floorRefusal(memberName(hello.from), hello.level);
 }
 
 /** Decodes a handshake. Returns undefined for any other kind of frame. Throws MalformedMessage. */

@@ -9,6 +9,7 @@
 import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { floorRefusal } from '../../lib/feature-level.js';
+import { memberName } from '../../lib/member-name.js';
 import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import { soon } from '../../lib/soon.js';
@@ -241,7 +242,7 @@ export class PeerLink {
       if (connection !== this.#byHint) logger.error('peer has an unexpected identity', fields);
       return this.#onEnded(connection, 'wrong identity');
     }
-    const refusal = floorRefusal(peer, hello.level);
+    const refusal = floorRefusal(memberName(peer), hello.level);
     if (refusal !== undefined) return this.#onEnded(connection, refusal, true);
     for (const other of [this.#byUrl, this.#byHint]) if (other !== connection) this.#discard(other);
     this.#retry?.cancel();

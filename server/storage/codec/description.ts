@@ -19,7 +19,7 @@ export interface Description {
   readonly awaitedMembers?: readonly NamedPeer[];
   /** A member whose ID derives from its peer URLs and the responder's current cluster token. */
   readonly tokenMember?: bigint | undefined;
-  /** The highest feature level that the responder supports. `encodeDescription` sets it. 0.10.0 omits it. */
+  /** The highest feature level that the responder supports. `encodeDescription` sets it. Releases before 0.11.0 omit it. */
   readonly level?: number | undefined;
 }
 

@@ -46,16 +46,6 @@ export function seedsClusterId(bootstrapDisks: BootstrapDisks): boolean {
   return bootstrapDisks.size > 0 && [...bootstrapDisks.values()].every((disk) => disk.startsWith(SEED_MARK));
 }
 
-/** Returns the part of a disk ID that states its member's feature level. */
-export function levelMark(level: number): string {
-  return `+level${level}`;
-}
-
-/** Returns the feature level of the release that created a disk ID, or 0 if the ID states none. */
-export function levelInDiskId(disk: string): number {
-  return Number(/\+level(\d{1,9})/.exec(disk)?.[1] ?? 0);
-}
-
 /** Returns a disk ID that consists of the unique `name`, the member's `--small-revisions` and the creation time. */
 export function datedDisk(name: string, createdMs: number, smallRevisions = false): string {
   return `${name}${smallRevisions ? SMALL_MARK : ''}@${Math.max(0, createdMs)}`;

@@ -20,8 +20,8 @@ const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), '
 
 /** The commit of 0.11.0, whose members and clients run beside this build. */
 export const PREVIOUS_RELEASE = 'e4738db3';
-/** The commit of 0.9.0, the newest release whose members this build refuses. */
-export const REFUSED_RELEASE = '285f7154';
+/** The commit of 0.10.0, the newest release whose members this build refuses. */
+export const REFUSED_RELEASE = '1df4142c';
 type Release = typeof PREVIOUS_RELEASE | typeof REFUSED_RELEASE;
 
 /** Returns whether this clone has the commits of both releases, for `describe.runIf`. */

@@ -1,4 +1,4 @@
-/** This build refuses the members of 0.9.0, and its log names the remedy: an upgrade with all members stopped. */
+/** This build refuses the members of 0.10.0, and its log names the remedy: an upgrade with all members stopped. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -6,10 +6,10 @@ import { withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer } from '../../harness/etcd.js';
 import { buildRelease, needsHistory, REFUSED_RELEASE } from './old-release.js';
 
-const REFUSAL = /runs a release before 0\.10\.0.*stop all members, upgrade them together, and start them again/;
+const REFUSAL = /runs a release before 0\.11\.0.*stop all members, upgrade them together, and start them again/;
 const PATIENT = { timeout: 120_000, connectTimeout: 120_000, logger: silentLogger };
 
-describe.runIf(requirePeer('quorate') && needsHistory())('a cluster of 0.9.0', () => {
+describe.runIf(requirePeer('quorate') && needsHistory())('a cluster of 0.10.0', () => {
   it('cannot be upgraded one member at a time, and keeps its keys and locks if all are upgraded together', async () => {
     await withCluster({ program: 'quorate', main: await buildRelease(REFUSED_RELEASE) }, async (cluster) => {
       const { leader, followers } = await cluster.untilSettled();

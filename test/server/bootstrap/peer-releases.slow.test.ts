@@ -4,7 +4,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { bootstrapRefusal, checkClusterRelease } from '../../../server/bootstrap/peer-releases.js';
 import { systemClock as clock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
-import { FEATURE_LEVEL } from '../../../server/lib/feature-level.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { IGNORING_READER } from '../../../server/rpc/call/message-stream.js';
 import { UNLIMITED } from '../../../server/rpc/call/partial-message.js';
@@ -12,14 +11,13 @@ import { MethodRegistry } from '../../../server/rpc/call/registry.js';
 import { encodeMessage } from '../../../server/rpc/framing/codec.js';
 import { GrpcJsServer } from '../../../server/rpc/grpc-js/server.js';
 import { Listeners } from '../../../server/rpc/listener/listeners.js';
-import { probeLevel } from '../../../server/rpc/peer/level-probe.js';
 import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.js';
 import { hello, helloRefusal } from '../../../server/rpc/peer/peer-frames.js';
 import { GrpcPeerTransport } from '../../../server/rpc/peer/peer-transport.js';
 import { decodeDescription, encodeDescription } from '../../../server/storage/codec/description.js';
 
 const clusterId = 7n;
-const REFUSAL = /member 2 runs a release before 0\.10\.0 \(feature level 8, .*stop all members, upgrade them together/;
+const REFUSAL = /member 2 runs a release before 0\.11\.0 .*stop all members, upgrade them together/;
 const helloOfPeer = (level: number) => ({ ...hello({ clusterId, memberId: 2n }, 1n, 'control'), level });
 
 /** Starts member 2, which responds to every handshake with `level`. Returns its URL. */
@@ -62,47 +60,28 @@ async function startMember(peers: ReadonlyMap<bigint, readonly string[]>) {
 describe('the peer handshake', () => {
   it('refuses a caller below the floor', () => {
     const refusalAt = (level: number) => helloRefusal(helloOfPeer(level), { clusterId, memberId: 1n }, () => false);
-    expect([8, 9, 10].map(refusalAt)).toEqual([expect.stringMatching(REFUSAL), undefined, undefined]);
+    expect([9, 10, 11].map(refusalAt)).toEqual([expect.stringMatching(REFUSAL), undefined, undefined]);
   });
 
   it('refuses a dialed peer below the floor, and reports why', async () => {
-    const { transport, warnings } = await startMember(new Map([[2n, [await peerAt(8)]]]));
+    const { transport, warnings } = await startMember(new Map([[2n, [await peerAt(9)]]]));
     await expect.poll(() => transport.problemOf(2n)).toMatch(REFUSAL);
     expect([transport.levelOf(2n), warnings]).toEqual([undefined, [expect.stringMatching(REFUSAL)]]);
   });
-
-  it('reveals the level to a process that is no member', async () => {
-    const { transport } = await startMember(new Map());
-    const target = { url: transport.listening[0]?.url ?? '', certificates: undefined };
-    expect([await probeLevel(target, clusterId, 1n), await probeLevel(target, 8n, 1n)]).toEqual([
-      FEATURE_LEVEL,
-      undefined,
-    ]);
-  });
 });
 
-describe.each(['its peer URL', 'an alias'])('a join through a member that describes no level, at %s,', (way) => {
-  async function check(level: number): Promise<void> {
-    const url = await peerAt(level);
-    const members = [{ id: 2n, name: 'b', peerUrls: [url], clientUrls: [] }];
-    const target = { url: way === 'an alias' ? await peerAt(level) : url, certificates: undefined };
-    return checkClusterRelease(target, { clusterId, members, bootstrapDisks: new Map() });
-  }
+describe('a member without data', () => {
+  const url = 'http://b:2380';
+  const withoutLevel = { clusterId, members: [], bootstrapDisks: new Map([[2n, 'seed-ab+level9@5']]) };
 
-  it('is refused below the floor', () => expect(check(8)).rejects.toThrow(REFUSAL));
-  it('proceeds at the floor', () => expect(check(9)).resolves.toBeUndefined());
-});
-
-describe('a bootstrap', () => {
-  const described = (disk: string) => ({ clusterId, members: [], bootstrapDisks: new Map([[2n, disk]]) });
-
-  it('judges a peer that describes no level by its disk ID', () => {
-    expect(bootstrapRefusal(2n, described('seed-ab+level8@5'))).toMatch(REFUSAL);
-    expect(bootstrapRefusal(2n, described('ab'))).toContain('feature level 0');
-    expect(bootstrapRefusal(2n, described('seed-ab+level9@5'))).toBeUndefined();
+  it('refuses to join or to bootstrap with a peer that describes no level', () => {
+    expect(() => checkClusterRelease(url, withoutLevel)).toThrow(`the member at ${url} runs a release before 0.11.0`);
+    expect(bootstrapRefusal(2n, withoutLevel)).toMatch(REFUSAL);
   });
 
   it('accepts an upgraded peer that has kept its disk ID', () => {
-    expect(bootstrapRefusal(2n, decodeDescription(encodeDescription(described('seed-ab+level8'))))).toBeUndefined();
+    const description = decodeDescription(encodeDescription(withoutLevel));
+    expect(() => checkClusterRelease(url, description)).not.toThrow();
+    expect(bootstrapRefusal(2n, description)).toBeUndefined();
   });
 });

@@ -1,16 +1,15 @@
 /** Tests the withdrawal of a request for an expiring lock before, at and after the raise to feature level 10. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { PREVIOUS_RELEASE } from '../../../server/lib/feature-level.js';
 import { FEATURES } from '../../../server/node/options.js';
 import { NodeCluster } from '../node/node-cluster.js';
 import { acquire, release } from '../state/grant-commands.js';
 
 const DURATION_MS = 300_000;
 
-/** Starts three members. Member 1 leads, and the members in `old` support only the level of the previous release. */
-async function start(old: readonly bigint[] = []) {
+/** Starts three members, of which member 1 leads. With the floor of 0.11.0, the cluster starts at feature level 9. */
+async function start(floor = 9) {
   const cluster = new NodeCluster(3);
-  cluster.releaseOf = (id) => (old.includes(id) ? { ...FEATURES, known: PREVIOUS_RELEASE.level } : FEATURES);
+  cluster.releaseOf = () => ({ ...FEATURES, floor });
   await cluster.startAll();
   onTestFinished(() => expect(cluster.fatals).toEqual([]));
   (await cluster.untilLeader()).node.transferLeadership(1n);
@@ -81,13 +80,17 @@ describe('the withdrawal of an expiring lock', () => {
     expect(machine().grants.names()).toEqual(['extended', 'old']);
   });
 
-  it.each([
-    ['the leader runs the previous release', [1n], false],
-    ['a follower runs the previous release', [3n], false],
-    ['a member is down', [], true],
-  ])('releases an extended lock at once if %s', async (_, old, isDown) => {
-    const { cluster, lock, extend, withdraw, machine } = await start(old);
-    if (isDown) cluster.crash(3n);
+  it('spares an extended lock at the current floor, also while a member is down', async () => {
+    const { cluster, lock, extend, withdraw } = await start(FEATURES.floor);
+    cluster.crash(3n);
+    await lock('a');
+    await extend('a');
+    expect(await withdraw('a')).toBe(false);
+  });
+
+  it('releases an extended lock at once if a member is down before the raise', async () => {
+    const { cluster, lock, extend, withdraw, machine } = await start();
+    cluster.crash(3n);
     await lock('a');
     await extend('a');
     const startedAt = cluster.clock.now();

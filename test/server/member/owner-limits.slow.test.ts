@@ -147,7 +147,7 @@ it('a refusal does not reveal the user who owns the lease of a lock', async () =
   await expect(cluster.run(member.grants.acquire(acquire('a', 1n)))).rejects.toThrow("the lease's owner has 0");
 });
 
-it('names in their lock-delay count for the limit on expiring locks, without a new feature level', async () => {
+it('names in their lock-delay count for the limit on expiring locks', async () => {
   const { cluster, connect, machine } = await start();
   const [leaky, good] = [await connect('leaky'), await connect('good')];
   const options = { duration: 3_000, lockDelay: 600_000 };
@@ -157,7 +157,6 @@ it('names in their lock-delay count for the limit on expiring locks, without a n
   machine.grants.expiringOwners.add('leaky', STATE_LIMITS.expiring.limit - 2, 0);
   await expect(cluster.run(leaky.mutex('c').tryAcquire(options))).rejects.toThrow('client:leaky has 50000');
   expect(await cluster.run(good.mutex('c').tryAcquire(options))).not.toBeNull();
-  expect(machine.level).toBe(9);
 });
 
 it('the names of a renewed lock count for the owner of its lease until its lock-delay ends', async () => {

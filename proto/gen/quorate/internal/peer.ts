@@ -367,7 +367,7 @@ export interface DescribeReply {
   tokenMember?:
     | bigint
     | undefined;
-  /** The highest feature level that the responder's release supports. 0.10.0 omits it. */
+  /** The highest feature level that the responder's release supports. Releases before 0.11.0 omit it. */
   level?: number | undefined;
 }
 

@@ -305,8 +305,8 @@ export interface GrantReleaseRequest {
     | undefined;
   /**
    * The request is for an expiring lock, and its caller has not received the lock. If the owner has extended that lock,
-   * it stays held, and the response is `released: false`. This raises the cluster to feature level 10. While the cluster
-   * cannot reach that level, the lock is released in any case.
+   * it stays held, and the response is `released: false`. This needs feature level 10. While a leader of 0.11.0
+   * cannot raise the cluster to that level, the lock is released in any case.
    */
   unlessExtended?: boolean | undefined;
 }

@@ -2,10 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, type Job, type ProcessOptions, put } from '../../../../client/index.js';
 import { queueKeys } from '../../../../common/recipes/queue.js';
-import { GROUP_LEVEL } from '../../../../server/state/txn/queue-writer.js';
 import type { TestClusterOptions } from '../../../../testing/index.js';
 import { aborted, errorOf, never, startWithClients, waitFor } from '../../fixture.js';
-import { changeAlarm, countCommands, leaderOf } from '../../fixture-internals.js';
+import { changeAlarm, countCommands } from '../../fixture-internals.js';
 
 const PREFIX = queueKeys('jobs').prefix;
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
@@ -500,17 +499,4 @@ describe('a queue with groups', () => {
     expect(await countCommands(cluster, 1_000, addEach)).toBeLessThanOrEqual(2 * 20);
     expect(started).toHaveLength(21);
   });
-});
-
-it('a queue raises the feature level only with a group or a limit', async () => {
-  const { cluster, queue, add, consume, started } = await start();
-  await Promise.all(numbered('x', 200).map((id) => queue.add(id, { id })));
-  consume(failing('x1', 'x2'), { attempts: 1, skipDeadLetters: true });
-  await queue.cancel('x199');
-  await cluster.advance(40_000);
-  await Promise.all([queue.retryDeadLetter('x1'), queue.deleteDeadLetter('x2'), queue.stats({ group: 'a' })]);
-  expect(started).toContain('x198');
-  expect(leaderOf(cluster).node.machine.level).toBeLessThan(GROUP_LEVEL);
-  await add('a0');
-  expect(leaderOf(cluster).node.machine.level).toBe(GROUP_LEVEL);
 });

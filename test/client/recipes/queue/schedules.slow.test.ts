@@ -4,7 +4,7 @@ import { type Client, type Job, type ProcessOptions, type Timing } from '../../.
 import { queueKeys } from '../../../../common/recipes/queue.js';
 import type { TestClusterOptions } from '../../../../testing/index.js';
 import { startWithClients, waitFor } from '../../fixture.js';
-import { changeAlarm, connectCustom, countCommands, leaderOf } from '../../fixture-internals.js';
+import { changeAlarm, connectCustom, countCommands } from '../../fixture-internals.js';
 
 const KEYS = queueKeys('reports');
 const MINUTE = 60_000;
@@ -43,12 +43,11 @@ async function start(options: TestClusterOptions = {}) {
 }
 
 describe('schedule', () => {
-  it('stores a rule or an interval, returns the next due time, and does not raise the feature level', async () => {
+  it('stores a rule or an interval, and returns the next due time', async () => {
     const { cluster, queue, listed } = await start({ startsAt: new Date('2027-01-05T10:00:00Z') });
     const tokyo = { rule: '0 9 * * *', timezone: 'Asia/Tokyo' };
     const [daily, interval] = [new Date('2027-01-06T00:00:00Z'), new Date('2027-01-05T10:30:00Z')];
     expect(await queue.schedule('acme', tokyo, 'a')).toEqual({ next: daily });
-    expect(leaderOf(cluster).node.machine.level).toBe(9);
     expect(await queue.schedule('bolt', { every: 90 * MINUTE }, 'b', { group: 'b/1' })).toEqual({ next: interval });
     expect(await listed()).toEqual([
       { id: 'acme', ...tokyo, dayFields: 'both', value: 'a', next: daily },

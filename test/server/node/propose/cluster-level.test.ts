@@ -1,11 +1,15 @@
 /** Tests clusters of mixed releases. In these tests, compaction is a command that only the newer release supports. */
 import { describe, expect, it } from 'vitest';
 import { FLOOR_LEVEL, PREVIOUS_RELEASE } from '../../../../server/lib/feature-level.js';
-import type { Features } from '../../../../server/node/options.js';
+import { type Features, FEATURES } from '../../../../server/node/options.js';
 import { NodeCluster, type RunningMember } from '../node-cluster.js';
 import { compact, put } from '../requests.js';
 
-const release = (known: number): Features => ({ known, levelOf: ({ kind }) => (kind === 'compact' ? 10 : 0) });
+const release = (known: number): Features => ({
+  known,
+  floor: 9,
+  levelOf: ({ kind }) => (kind === 'compact' ? 10 : 0),
+});
 const OLD = release(9);
 const NEW = release(10);
 const NEXT = release(11);
@@ -117,6 +121,26 @@ describe('the floor', () => {
     const { lastIndex } = cluster.member(1n).node.status();
     await lead(cluster, 2n);
     expect(cluster.member(2n).node.status().lastIndex).toBe(lastIndex + 1);
+  });
+
+  it('is reached when a member takes over from a leader with a lower floor, also while a member is down', async () => {
+    const cluster = new NodeCluster(3);
+    const previous = { ...FEATURES, floor: FLOOR_LEVEL - 1 };
+    cluster.releaseOf = () => previous;
+    await cluster.startAll();
+    await cluster.untilLeader();
+    await lead(cluster, 1n);
+    await cluster.stop(2n);
+    cluster.releaseOf = (id) => (id === 2n ? FEATURES : previous);
+    await cluster.start(2n);
+    await cluster.quiet();
+    cluster.crash(3n);
+    expect(levels(cluster)).toEqual([previous.floor, previous.floor]);
+    await lead(cluster, 2n);
+    await cluster.start(3n);
+    await cluster.quiet();
+    expect(levels(cluster)).toEqual([FLOOR_LEVEL, FLOOR_LEVEL, FLOOR_LEVEL]);
+    expect(cluster.fatals).toEqual([]);
   });
 
   it('allows a downgrade to the previous release', () => {

@@ -42,8 +42,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/raft-node.ts',
-        find: 'this.#level.reach(FLOOR_LEVEL)',
-        replace: 'this.#level.reach(0 * FLOOR_LEVEL)',
+        find: 'this.#level.reach(this.#features.floor)',
+        replace: 'this.#level.reach(0 * this.#features.floor)',
       },
     ],
   },

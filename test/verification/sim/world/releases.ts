@@ -22,6 +22,8 @@ export const PEER_LEVEL_SEEDS = { from: 850_000_000, to: 860_000_000 } as const;
 
 const OLD_LEVEL = FEATURES.known;
 const NEW_LEVEL = OLD_LEVEL + 1;
+/** Like 0.11.0, the older release raises the cluster to its own level only when a command needs that level. */
+const OLD_FLOOR = OLD_LEVEL - 1;
 const USE_INTERVAL_MS = 100;
 
 /** The parts of `World` that `Releases` uses. */
@@ -72,7 +74,12 @@ export class Releases {
     }
     const { level } = host;
     this.#world.trace.event(() => `m${host.id} has the release of level ${level}`, Number(host.id), 11, level);
-    return { known: level, levelOf: (command) => (command.kind === 'raiseLevel' ? command.level : levelOf(command)) };
+    const floor = level === OLD_LEVEL ? OLD_FLOOR : FEATURES.floor;
+    return {
+      known: level,
+      floor,
+      levelOf: (command) => (command.kind === 'raiseLevel' ? command.level : levelOf(command)),
+    };
   }
 
   /** Returns whether the run mixes releases, and this member runs the older one. */
