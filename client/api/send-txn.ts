@@ -35,7 +35,6 @@ interface SentTxn {
 }
 
 const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueue', 'rerun', 'claim']);
-const GROUPS = 'groups and limits of queues';
 
 /** Resolves with undefined if a lock in `guards` is no longer held. */
 export function sendTxn(deps: TxnDeps, txn: SentTxn, given: CallOptions): Promise<TxnResponse> {
@@ -84,19 +83,13 @@ async function send(deps: TxnDeps, txn: SentTxn, options: CallOptions, encode: E
       : caller.call(build(noLease), options));
   } catch (error) {
     // The leader refuses an operation until it can raise the feature level to that of the operation.
-    // A member of 0.10.0 reports an operation that it does not know with etcd's code for a missing key.
-    const isUnknown = extension === GROUPS && isQuorateError(error, 'KEY_NOT_FOUND') && !ops.some(needsKey);
     // The session does not retry this refusal, because all later writes would wait for the member that is down.
     const retryable = isQuorateError(error, 'NOT_ENOUGH_STARTED');
-    if (extension === undefined || !(isUnknown || retryable || isQuorateError(error, 'UNIMPLEMENTED'))) throw error;
+    if (extension === undefined || !(retryable || isQuorateError(error, 'UNIMPLEMENTED'))) throw error;
     const { outcome, attempts, member, detail: reason } = error as QuorateError;
-    const detail = `the cluster does not support ${extension} yet: ${isUnknown ? 'a member runs an older release' : reason}`;
+    const detail = `the cluster does not support ${extension} yet: ${reason}`;
     throw new QuorateError('UNSUPPORTED', { detail, outcome, retryable, attempts, member, cause: error });
   }
-}
-
-function needsKey({ wire }: SentOp): boolean {
-  return wire.kind === 'put' && (wire.options.keepLease === true || wire.options.keepValue === true);
 }
 
 function noLease(): never {
@@ -113,7 +106,8 @@ function withLeases(ops: readonly SentOp[], leaseFor: (ttl: number) => LeaseId):
 
 /** Names the first part of a transaction that etcd lacks. */
 function extensionIn(conditions: readonly Condition[], ops: readonly SentOp[]): string | undefined {
-  if (ops.some(({ wire }) => wire.kind === 'groupEnqueue' || wire.kind === 'dispatch')) return GROUPS;
+  if (ops.some(({ wire }) => wire.kind === 'groupEnqueue' || wire.kind === 'dispatch'))
+    return 'groups and limits of queues';
   if (conditions.some(({ target }) => target === 'count')) return 'count comparisons';
   const kind = ops.find(({ wire }) => EXTENSIONS.has(wire.kind))?.wire.kind;
   return kind === undefined ? undefined : `the ${kind} operation`;

@@ -3,7 +3,7 @@
 export const GROUP_BYTES_MAX = 256;
 /** The highest `globalConcurrency`. */
 export const QUEUE_LIMIT_MAX = 1_000;
-/** The record of a consumer that supports groups and limits starts with this text. */
+/** Starts the record of every consumer. Apply gives no job of a queue with groups or a limit to a consumer without it. */
 export const GROUP_CONSUMER_START = '{"groups":true,';
 
 const COUNT = /^\d{1,15}$/;

@@ -38,8 +38,6 @@ export interface ConsumerRecord {
   readonly name: string | undefined;
   readonly concurrency: number;
   readonly stopping: boolean;
-  /** False for a consumer of 0.10.0. */
-  readonly supportsGroups: boolean;
 }
 
 /** The prefixes of a queue's keys. `depth` and `limit` are single keys. */
@@ -175,19 +173,12 @@ export function decodeJob({ value, modRevision }: Readonly<{ value: Uint8Array; 
   return { ...invalid, groupId, payload: bytes.subarray(0, PAYLOAD_BYTES_MAX) };
 }
 
-export function encodeConsumer({ name, concurrency, stopping, id }: Omit<ConsumerRecord, 'supportsGroups'>): string {
+export function encodeConsumer({ name, concurrency, stopping, id }: ConsumerRecord): string {
   return GROUP_CONSUMER_START + JSON.stringify({ name, concurrency, stopping, id }).slice(1);
 }
 
 export function decodeConsumer(text: string): ConsumerRecord | undefined {
   const { name, concurrency, stopping, id } = parseJsonObject(text);
   if (typeof concurrency !== 'number') return undefined;
-  const supportsGroups = text.startsWith(GROUP_CONSUMER_START);
-  return {
-    id: stringOrUndefined(id),
-    name: stringOrUndefined(name),
-    concurrency,
-    stopping: stopping !== false,
-    supportsGroups,
-  };
+  return { id: stringOrUndefined(id), name: stringOrUndefined(name), concurrency, stopping: stopping !== false };
 }

@@ -65,14 +65,13 @@ export const queue: View = (request) =>
     const group = request.text('group') || undefined;
     if (request.text('search') !== '') return { ...screen, ...(await jobScreen(request, scope, info, group)) };
     if (group !== undefined) return { ...screen, ...(await groupScreen(request, scope, info.name, group)) };
-    const { ready, delayed, active, dead } = info.stats;
+    const { ready, delayed, active, dead, consumers } = info.stats;
     const from = request.number('from', 0);
     const [details, letters] = await Promise.all([
       readQueueDetails(scope, info),
       readDeadLetters(scope, info.name, PAGE_ROWS, from),
     ]);
     const { groups } = details;
-    const consumers = info.stats.consumers - details.consumers.filter(({ isExcluded }) => isExcluded).length;
     const deadLetters = table({
       title: 'Dead letters',
       rows: letters,
@@ -343,10 +342,7 @@ function consumerTable(request: Request, { consumers }: QueueDetails): Block {
     empty: 'The queue has no consumer.',
     columns: {
       Consumer: ({ name = '' }) => code(name),
-      State: ({ isStopping, isExcluded }) => {
-        if (isExcluded) return state('warning', 'older than 0.11.0: gets no job');
-        return isStopping ? 'stopping' : 'running';
-      },
+      State: ({ isStopping }) => (isStopping ? 'stopping' : 'running'),
       Concurrency: ({ concurrency }) => concurrency,
       Lease: ({ lease }) => leaseLink(lease),
     },

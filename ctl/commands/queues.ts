@@ -47,7 +47,6 @@ const consumerColumns: readonly Column<QueueConsumer>[] = [
   { title: 'CONSUMER', of: ({ name }) => name },
   { title: 'LEASE', of: ({ lease }) => lease },
   { title: 'CONCURRENCY', of: ({ concurrency }) => concurrency },
-  optional('NOTE', ({ isExcluded }) => (isExcluded ? 'older than 0.11.0: gets no job' : undefined)),
 ];
 
 const idOf = ({ id }: JobInfo): string => id ?? '(not a job)';

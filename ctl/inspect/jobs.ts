@@ -26,8 +26,6 @@ export interface QueueConsumer {
   readonly lease: string;
   readonly concurrency: number;
   readonly isStopping: boolean;
-  /** True for a consumer of a release before 0.11.0 while the queue has groups or a limit. It gets no job. */
-  readonly isExcluded: boolean;
 }
 
 /** A `waiting` job is behind the head of its group. The counts of a queue include it in `ready`. */
@@ -128,8 +126,7 @@ export async function readJobSource(scope: Scope, name: string): Promise<JobSour
   const consumers = entries.flatMap(({ value, lease }) => {
     const record = decodeConsumer(value.toString());
     if (lease === undefined || record === undefined) return [];
-    const isExcluded = !record.supportsGroups && (limit !== undefined || groupCount > 0);
-    return [{ name: record.name, lease, concurrency: record.concurrency, isStopping: record.stopping, isExcluded }];
+    return [{ name: record.name, lease, concurrency: record.concurrency, isStopping: record.stopping }];
   });
   return { scope, name, consumers, limit, activeCount, groupCount, more };
 }
@@ -366,11 +363,7 @@ function groupReasonOf({ name }: JobSource, headKey: string): string {
 }
 
 function readyReasonOf({ consumers, limit, activeCount }: JobSource): string {
-  const admitted = consumers.filter(({ isExcluded }) => !isExcluded);
-  if (admitted.length === 0)
-    return 'all consumers are older than 0.11.0, and get no job of a queue with groups or a limit';
   if (limit !== undefined && activeCount >= limit) return `the queue is at its limit (globalConcurrency ${limit})`;
-  const slots = admitted.reduce((sum, one) => sum + (one.isStopping ? 0 : one.concurrency), 0);
-  const subject = admitted.length < consumers.length ? 'all consumers of 0.11.0 or later' : 'all consumers';
-  return slots === 0 ? `${subject} are stopping` : `${subject} are busy (concurrency ${slots})`;
+  const slots = consumers.reduce((sum, one) => sum + (one.isStopping ? 0 : one.concurrency), 0);
+  return slots === 0 ? 'all consumers are stopping' : `all consumers are busy (concurrency ${slots})`;
 }

@@ -118,19 +118,17 @@ describe.runIf(requirePeer('quorate'))('the groups of a queue', () => {
     }
   });
 
-  it('have no consumer if all consumers are older than 0.11.0, and a backlog is a hint', async () => {
+  it('without a consumer are a finding, and a backlog is a hint', async () => {
     const { client, clock, json, findings, screen } = await startTimedMember();
     const app = await client('app');
     const queue = app.queue('hooks', { value });
     await Promise.all(Array.from({ length: 1_001 }, (_, index) => queue.add('', { id: `j${index}`, group: "it's" })));
-    const lease = await app.lease.grant({ ttl: 900_000 });
-    await app.kv.put(`queue/hooks/consumers/${lease.id}`, '{"concurrency":1,"stopping":false}', { lease });
     await clock.advance(90_000);
     expect(await findings()).toMatchObject([
-      { code: 'no-consumer', what: expect.stringMatching(/1001 jobs.*older than 0\.11\.0/) },
+      { code: 'no-consumer', what: expect.stringMatching(/1001 jobs/) },
       { code: 'group-backlog', level: 'hint', advice: expect.stringContaining(`queues group ${name} 'it'\\''s'`) },
     ]);
-    expect((await json('queues', 'find', name, 'j0')).reason).toContain('older than 0.11.0');
+    expect((await json('queues', 'find', name, 'j0')).reason).toBe('the queue has no consumer');
     expect(JSON.stringify(await screen('queue', { name }))).toContain('["Consumers",{"text":"none"');
   });
 });

@@ -1,5 +1,5 @@
 /**
- * Lets a group continue whose head an operator or a client of 0.10.0 has deleted. Nothing reports such a deletion, so the
+ * Lets a group continue whose head an operator has deleted. Nothing reports such a deletion, so the
  * queue's oldest consumer reads the groups regularly, but only while the queue has any.
  */
 import { isGroupId } from '#common/recipes/queue-groups.js';

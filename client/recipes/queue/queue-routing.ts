@@ -26,11 +26,10 @@ export function deferralMs({ deferrals = 0 }: StoredJob, random: Random): number
   );
 }
 
-/** Reads the consumers that can take the job, are not stopping, and whose IDs are not in `excluded`. */
+/** Reads the consumers that are not stopping, and whose IDs are not in `excluded`. */
 export async function findCandidates(
   worker: Worker,
   { keys, deps }: QueueStore,
-  { groupId }: StoredJob,
   excluded: readonly string[],
 ): Promise<Candidates> {
   const read = deps
@@ -41,8 +40,7 @@ export async function findCandidates(
   for (const kv of consumers?.entries ?? []) {
     const record = decodeConsumer(kv.text());
     const lease = kv.key.slice(keys.consumers.length);
-    const isEligible = record?.stopping === false && (record.supportsGroups || groupId === undefined);
-    if (isEligible && !excluded.includes(record.id ?? lease)) leases.add(lease);
+    if (record?.stopping === false && !excluded.includes(record.id ?? lease)) leases.add(lease);
   }
   const isCandidate = (kv: KeyValue): boolean => leases.has(kv.lease) && slotOf(kv.text()) < FIRST_AHEAD_SLOT;
   const free = idle?.entries.filter(isCandidate).sort((a, b) => a.modRevision - b.modRevision);

@@ -1,7 +1,6 @@
 /** Stores, lists, triggers and removes the schedules of a queue, for applications and operators. */
 import { groupOfId } from '#common/recipes/queue-groups.js';
 import { encodeSchedule, SCHEDULES_MAX, type StoredSchedule } from '#common/recipes/queue-schedules.js';
-import { decodeConsumer } from '#common/recipes/queue.js';
 import { cmp, get } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import type { TimeLeft } from '../../calls/waiting.js';
@@ -49,7 +48,7 @@ export class QueueSchedules {
       const old = kv && scheduleIn(store, kv);
       const schedule = { ...wanted, lastAt: old?.schedule.lastAt ?? 0 };
       if (old !== undefined && encodeSchedule(schedule).equals(old.kv.value)) return old.nextAt;
-      await this.#checkQueue(kv === undefined, left());
+      if (kv === undefined) await this.#checkRoom(left());
       const nextAt = nextAfterEdit(old, wanted.timing, parse, this.#now());
       const keyCondition = kv === undefined ? cmp(all).count.lessThan(SCHEDULES_MAX) : isUnchanged(kv);
       // `dispatch` needs the feature level of groups, so a cluster that lacks it refuses now, and not at the due time.
@@ -115,15 +114,13 @@ export class QueueSchedules {
     return memberWallTime() ?? clock.wallTime();
   }
 
-  /** Rejects if the queue has no room for a new schedule, or a consumer that would not support it. */
-  async #checkQueue(isNew: boolean, options: CallOptions): Promise<void> {
+  /** Rejects if the queue has no room for a new schedule. */
+  async #checkRoom(options: CallOptions): Promise<void> {
     const { deps, keys, label } = this.#store;
-    const read = deps.txn().then(get({ prefix: keys.schedules }, { countOnly: true }), get({ prefix: keys.consumers }));
-    const [schedules, consumers] = (await read.commit(options)).results;
-    if (isNew && (schedules?.count ?? 0) >= SCHEDULES_MAX)
+    const read = deps.txn().then(get({ prefix: keys.schedules }, { countOnly: true }));
+    const [schedules] = (await read.commit(options)).results;
+    if ((schedules?.count ?? 0) >= SCHEDULES_MAX)
       throw new QuorateError('QUEUE_FULL', { detail: `${label} has ${SCHEDULES_MAX} schedules, which is the limit` });
-    if (consumers?.entries.some((kv) => decodeConsumer(kv.text())?.supportsGroups === false) === true)
-      throw new QuorateError('UNSUPPORTED', { detail: `${label} has a consumer of a release before 0.11.0` });
   }
 }
 

@@ -29,7 +29,6 @@ export class QueueUpkeep {
   /** Set while other consumers may return from an outage that has ended all leases, to record their finished jobs. */
   #outage: { readonly ownKey: string; readonly waitsUntil: number } | undefined;
   #isOldest = false;
-  #runsSchedules = false;
   /** The revision of the consumer list for which the jobs of dead consumers were last requeued. */
   #recoveredAt = 0;
   /** No delayed job has a lower key, so a read skips the deleted keys before it. Undefined if there is no such job. */
@@ -60,16 +59,15 @@ export class QueueUpkeep {
     const own = keys.get(this.#consumerKey(this.#worker.lease.id));
     if (own === undefined) throw lost('the key of the consumer was deleted');
     if (!this.#isOldest) {
-      const older = [...keys.values()]
-        .flatMap((kv) => (kv.createRevision < own.createRevision ? (decodeConsumer(kv.text()) ?? []) : []))
-        .filter(({ stopping }) => !stopping);
-      // A consumer of 0.10.0 knows neither groups nor schedules.
-      if (!older.some(({ supportsGroups }) => supportsGroups)) this.#runGroupsAndSchedules();
-      if (older.length > 0) {
+      const isAhead = (kv: KeyValue): boolean =>
+        kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
+      if (keys.values().some(isAhead)) {
         this.#outage = undefined;
         return undefined;
       }
       this.#isOldest = true;
+      void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#skipsDeadLetters));
+      void this.#worker.spawn(new QueueScheduler(this.#worker, this.#store).run());
       void this.#worker.spawn(this.#watchDelayed());
     }
     const returnMs = (): number => (this.#outage?.waitsUntil ?? Infinity) - this.#worker.deps.clock.now();
@@ -84,13 +82,6 @@ export class QueueUpkeep {
     const waitMs = this.#store.dueAt(this.#firstDelayed) - this.#store.now();
     if (waitMs <= 0) await this.#requeueDue(this.#firstDelayed);
     return Math.max(0, Math.min(waitMs, returnMs(), SLEEP_MS_MAX));
-  }
-
-  #runGroupsAndSchedules(): void {
-    if (this.#runsSchedules) return;
-    this.#runsSchedules = true;
-    void this.#worker.spawn(repairGroups(this.#worker, this.#store, this.#skipsDeadLetters));
-    void this.#worker.spawn(new QueueScheduler(this.#worker, this.#store).run());
   }
 
   async #recover(joinedAt: number): Promise<void> {

@@ -180,8 +180,7 @@ export class Queue<Input, Output = Input> {
   /**
    * Adds a job, and returns its ID. `added` is false if the job was dropped because of a duplicate `id`.
    *
-   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE above 256 KiB. With a `group`, UNSUPPORTED while a member or
-   * one of the queue's consumers runs a release before 0.11.0.
+   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE above 256 KiB.
    */
   async add(
     job: Input,
@@ -338,8 +337,7 @@ export class Queue<Input, Output = Input> {
    * none while its previous job waits or runs, and afterwards only one for the latest missed time. Repeating an unchanged
    * schedule writes nothing.
    *
-   * @throws INVALID_ARGUMENT, INVALID_VALUE, QUEUE_FULL at 100,000 schedules, or UNSUPPORTED while one of the queue's
-   * consumers runs a release before 0.11.0.
+   * @throws INVALID_ARGUMENT, INVALID_VALUE, or QUEUE_FULL at 100,000 schedules.
    * @example
    * ```ts
    * await reports.schedule('acme', { rule: '0 9 * * *', timezone: 'Asia/Tokyo' }, { to: 'ops@acme.test' });

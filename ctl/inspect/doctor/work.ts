@@ -81,11 +81,11 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'no-consumer': {
     subject: 'queue',
-    describe: ({ name, short, count, age, error }) => ({
+    describe: ({ name, short, count, age }) => ({
       headline: `queue ${short} has no consumer`,
-      what: `the queue ${name} has no consumer for ${pluralize(count, 'job')}, the first of which has waited for ${age}${error && `: ${error}`}`,
+      what: `the queue ${name} has no consumer for ${pluralize(count, 'job')}, the first of which has waited for ${age}`,
       effect: 'no job runs',
-      advice: `${error ? 'upgrade the consumers' : 'start a consumer'}. If the queue is no longer used: ${suggest('queues remove', [name])}`,
+      advice: `start a consumer. If the queue is no longer used: ${suggest('queues remove', [name])}`,
     }),
   },
   'groups-blocked': {

@@ -1,5 +1,4 @@
 /** Checks a work queue for dead letters, and for jobs without a consumer. */
-import { GROUP_CONSUMER_START } from '#common/recipes/queue-groups.js';
 import { decodeJobHeader, DUE_DIGITS, formatDueTime, type QueueKeys } from '#common/recipes/queue.js';
 import {
   changedWithin,
@@ -13,9 +12,6 @@ import {
 } from './work-state.js';
 
 const DUE_TIME = new RegExp(`^\\d{${DUE_DIGITS}}`);
-/** A queue with more consumers is assumed to have one that supports groups. */
-const INSPECTED_CONSUMERS_MAX = 1_000;
-const OLD_CONSUMERS = 'its consumers are older than 0.11.0, and get no job of a queue with groups or a limit';
 
 /** `now` is the Unix time, with which the due times of delayed jobs are compared. */
 export function checkQueue(state: WorkState, keys: QueueKeys, now: number): readonly Problem[] {
@@ -32,12 +28,9 @@ function deadLetters(state: WorkState, keys: QueueKeys): readonly Problem[] {
 
 /** Only consumers requeue due jobs and the jobs of dead consumers, so both wait like ready jobs. */
 function unconsumed(state: WorkState, keys: QueueKeys, now: number): readonly Problem[] {
-  const hasConsumers = countUnder(state, keys.consumers) > 0;
-  if (hasConsumers && !excludesAllConsumers(state, keys)) return [];
+  if (countUnder(state, keys.consumers) > 0) return [];
   const { ready, active, delayed, waiting } = keys;
-  // An excluded consumer still finishes the jobs that it has.
-  const places = hasConsumers ? [ready] : [ready, active];
-  const ages = [...places, delayed]
+  const ages = [ready, active, delayed]
     .flatMap((place) => keysUnder(state, place, 1))
     .filter((kv) => decodeJobHeader(recordOf(kv)) !== undefined)
     .map(({ key, modRevision }) =>
@@ -50,15 +43,6 @@ function unconsumed(state: WorkState, keys: QueueKeys, now: number): readonly Pr
   if (ageMs < STUCK_MS || changedWithin(state, keys.consumers, STUCK_MS)) return [];
   const due = { key: delayed, rangeEnd: delayed + formatDueTime(Math.floor(now)) };
   const dueCount = state.machine.keyIndex.countLive(due);
-  const count = [...places, waiting].reduce((sum, place) => sum + countUnder(state, place), dueCount);
-  return [{ code: 'no-consumer', count, ageMs, error: hasConsumers ? OLD_CONSUMERS : undefined }];
-}
-
-/** Whether the queue has groups or a limit, and none of its consumers supports them. */
-function excludesAllConsumers(state: WorkState, keys: QueueKeys): boolean {
-  const { keyIndex } = state.machine;
-  if (keyIndex.live(keys.limit) === undefined && countUnder(state, keys.heads) === 0) return false;
-  const consumers = keysUnder(state, keys.consumers, INSPECTED_CONSUMERS_MAX + 1);
-  if (consumers.length > INSPECTED_CONSUMERS_MAX) return false;
-  return !consumers.some(({ value }) => value.startsWith(GROUP_CONSUMER_START));
+  const count = [ready, active, waiting].reduce((sum, place) => sum + countUnder(state, place), dueCount);
+  return [{ code: 'no-consumer', count, ageMs }];
 }

@@ -1,7 +1,7 @@
 /** Batches, groups, limits and schedules of queues beside the members and the SDK of the previous release. */
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type Job, type ProcessOptions, put, type Queue } from '../../../client/index.js';
+import { type Client, connect, type Job, type ProcessOptions, type Queue } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { type Cluster, type ClusterMember, withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer, useMembers } from '../../harness/etcd.js';
@@ -11,7 +11,6 @@ const PATIENT = { timeout: 60_000 };
 const BACKLOG = 600;
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
 const EACH_SECOND = { every: 1_000 };
-const UNSUPPORTED = { code: 'UNSUPPORTED', outcome: 'notApplied' };
 
 type Jobs = Queue<string>;
 
@@ -87,19 +86,30 @@ async function runSchedules(client: Client, name: string): Promise<void> {
   expect(entries.map((kv) => [kv.key, kv.text()])).toEqual([[`queue/${name}/depth`, '0']]);
 }
 
-/** Ends with a write, which would hang behind a gap in the session's sequence numbers. */
-async function expectUnsupported({ spec }: ClusterMember): Promise<void> {
-  const client = await open(spec.endpoint);
-  const queue = client.queue<string>('refused');
-  const adds = await Promise.allSettled(['a', 'b', 'c'].map((value) => queue.add(value, { group: 'acme' })));
-  expect(adds).toMatchObject(adds.map(() => ({ reason: UNSUPPORTED })));
-  const txn = client.txn().then(put('queue/refused-beside', ''), await queue.addOp('a', { group: 'acme' }));
-  await expect(txn.commit()).rejects.toMatchObject(UNSUPPORTED);
-  await expect(queue.schedule('a', EACH_SECOND, 'a', { group: 'acme' })).rejects.toMatchObject(UNSUPPORTED);
-  await expect(queue.process(() => undefined, { globalConcurrency: 1 })).rejects.toMatchObject(UNSUPPORTED);
-  await expect.poll(async () => (await client.kv.list({ prefix: 'queue/refused' })).entries, PATIENT).toEqual([]);
-  await client.kv.put('k', 'v');
-  await client.close();
+/** Requires that consumers of both SDKs share the jobs of groups, in order and within the queue's limit. */
+async function shareGroups(current: Client, old: Client, name: string): Promise<void> {
+  const queues = [current, old].map((client) => client.queue<string>(name));
+  const groups = ['acme', 'bolt', 'cork'];
+  const numbers = Array.from({ length: 10 }, (_, at) => `${at}`);
+  const runs: Job<string>[] = [];
+  const consumers = new Set<Jobs>();
+  const isOpen = Promise.withResolvers<void>();
+  const stops = [];
+  for (const queue of queues) {
+    const run = (job: Job<string>): Promise<void> => {
+      runs.push(job);
+      consumers.add(queue);
+      return isOpen.promise;
+    };
+    stops.push(await consume(queue, run, { globalConcurrency: 2 }));
+  }
+  for (const [at, value] of numbers.entries()) for (const group of groups) await queues[at % 2]?.add(value, { group });
+  await expect.poll(() => [runs.length, consumers.size], PATIENT).toEqual([2, 2]);
+  isOpen.resolve();
+  for (const queue of queues) await expect.poll(() => queue.stats(), PATIENT).toMatchObject(EMPTY);
+  for (const stop of stops.toReversed()) await stop();
+  for (const group of groups)
+    expect(runs.filter((job) => job.group === group).map(({ value }) => value)).toEqual(numbers);
 }
 
 async function restart(cluster: Cluster, member: ClusterMember, main: string): Promise<void> {
@@ -117,35 +127,39 @@ async function makeLeader(cluster: Cluster, member: ClusterMember): Promise<void
 }
 
 describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previous release', () => {
-  it('share a backlog during an upgrade, refuse groups until its end, and allow a rollback', {
-    timeout: 600_000,
-  }, async () => {
-    const [sdk, oldMain] = [await releasedSdk(), await buildRelease(PREVIOUS_RELEASE)];
-    await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
-      const [first, second, last] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-      const [current, old] = [await open(first.spec.endpoint), await open(first.spec.endpoint, sdk)];
-      await shareBacklog(current, old, 'old');
-      await runSchedules(current, 'old-schedules');
-      await expectUnsupported(first);
+  it.each(['the previous release', 'this build'])(
+    'share backlogs, schedules and groups during an upgrade in which %s leads first, and allow a rollback',
+    { timeout: 600_000 },
+    async (firstLeader) => {
+      const [sdk, oldMain] = [await releasedSdk(), await buildRelease(PREVIOUS_RELEASE)];
+      await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
+        const { leader: last, followers } = await cluster.untilSettled();
+        const [first, second] = followers as [ClusterMember, ClusterMember];
+        const [current, old] = [await open(first.spec.endpoint), await open(first.spec.endpoint, sdk)];
+        const expectEqualHashes = async (): Promise<void> =>
+          expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
+        await shareBacklog(current, old, 'old');
+        await runSchedules(current, 'old-schedules');
 
-      for (const member of [first, second]) await restart(cluster, member, quorateMain);
-      for (const leader of [last, first]) {
-        await makeLeader(cluster, leader);
-        for (const member of cluster.members) await expectUnsupported(member);
-      }
-      await shareBacklog(current, old, 'mixed');
-      await runSchedules(current, 'mixed-schedules');
-      expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
+        // The cluster is still at feature level 9. An old leader raises it for the first group, and a new leader at once.
+        for (const member of [first, second]) await restart(cluster, member, quorateMain);
+        for (const leader of firstLeader === 'this build' ? [first, last] : [last, first]) {
+          await makeLeader(cluster, leader);
+          await shareBacklog(current, old, `mixed-${leader.name}`);
+          await shareGroups(current, old, `groups-${leader.name}`);
+        }
+        await runSchedules(current, 'mixed-schedules');
+        await expectEqualHashes();
 
-      await restart(cluster, last, quorateMain);
-      await shareBacklog(current, old, 'new');
-      await runSchedules(current, 'new-schedules');
-      // A member of the previous release exits if the feature level is above 9.
-      await restart(cluster, last, oldMain);
-      expect(new Set(Object.values((await cluster.hashes()).hashes)).size).toBe(1);
-      await Promise.all([current.close(), old.close()]);
-    });
-  });
+        await restart(cluster, last, quorateMain);
+        await shareBacklog(current, old, 'new');
+        await runSchedules(old, 'new-schedules');
+        await restart(cluster, last, oldMain);
+        await expectEqualHashes();
+        await Promise.all([current.close(), old.close()]);
+      });
+    },
+  );
 
   describe('on a current member', () => {
     const members = useMembers('quorate', 1);
@@ -161,48 +175,17 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
 
     const untilEmpty = (queue: Jobs): Promise<void> => expect.poll(() => queue.stats(), PATIENT).toMatchObject(EMPTY);
 
-    it('a grouped add is refused while an old consumer is registered', async () => {
-      const { current, old } = await queueWith('registered');
-      const stop = await consume(old, () => undefined);
-      await expect(current.add('a', { id: 'a', group: 'acme' })).rejects.toMatchObject(UNSUPPORTED);
-      await stop();
-      expect(await current.add('a', { id: 'a', group: 'acme' })).toEqual({ id: 'a', added: true });
-      expect(await current.stats()).toEqual({ ...EMPTY, ready: 1, consumers: 0 });
-    });
-
-    it('schedules continue beside an old consumer that has joined later and is the oldest', async () => {
+    it('an old consumer runs the schedules that the current SDK stores, also with a group', async () => {
       const { current, old } = await queueWith('scheduled');
-      await current.schedule('plain', EACH_SECOND, 'plain');
-      await current.schedule('grouped', EACH_SECOND, 'grouped', { group: 'acme' });
-      const jobs: { readonly consumer: string; readonly job: Job<string> }[] = [];
-      const runs = (): string[] => jobs.map(({ consumer, job }) => `${consumer} ${job.value}`);
-      const stopOld = await consume(old, (job) => jobs.push({ consumer: 'old', job }));
-      await consume(current, (job) => jobs.push({ consumer: 'current', job }));
-      await expect.poll(() => jobs.length, PATIENT).toBeGreaterThan(1);
-      expect(runs().filter((run) => run.endsWith('grouped'))).toEqual([]);
-      await expect(current.schedule('new', EACH_SECOND, 'new')).rejects.toMatchObject(UNSUPPORTED);
-      expect(await current.schedule('plain', EACH_SECOND, 'plain')).toEqual({ next: expect.any(Date) });
-      await stopOld();
-      await expect.poll(runs, PATIENT).toEqual(expect.arrayContaining(['current grouped', 'current plain']));
-      expect(new Set(jobs.map(({ job }) => job.id)).size).toBe(jobs.length);
-    });
-
-    it('an old consumer gets no job of a queue with a limit', async () => {
-      const { client, current, old } = await queueWith('limited');
       const runs: string[] = [];
-      await consume(old, () => runs.push('old'), { concurrency: 4 });
-      await consume(current, () => runs.push('current'), { globalConcurrency: 2 });
-      await expect.poll(() => client.kv.get('queue/limited/limit'), PATIENT).not.toBeNull();
-      for (const queue of [old, current, old, current]) await queue.add('job');
-      await untilEmpty(current);
-      expect(runs).toEqual(['current', 'current', 'current', 'current']);
+      await consume(old, ({ group, value }) => runs.push(`${group} ${value}`));
+      await current.schedule('grouped', EACH_SECOND, 'report', { group: 'acme' });
+      await expect.poll(() => runs, PATIENT).toContain('acme report');
     });
 
-    it('an old consumer gets no job of a group, and its upkeep keeps the group of a lost or retried job', async () => {
+    it('consumers of both SDKs keep the group of a lost or retried job', async () => {
       const { client, current, old } = await queueWith('upkeep', 'a', 'b');
       const runs: string[] = [];
-      // The oldest consumer does the upkeep.
-      await consume(old, ({ value }) => runs.push(`old ${value}`), { concurrency: 4 });
       const run = async ({ value, group, attempt, signal }: Job<string>): Promise<void> => {
         runs.push(`${group} ${value}${attempt}`);
         if (value === 'a' && attempt === 1) await once(signal, 'abort');
@@ -211,7 +194,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       const stop = await consume(current, run, { stopTimeout: 0 });
       await expect.poll(() => runs, PATIENT).toEqual(['acme a1']);
       await stop();
-      await consume(current, run, { concurrency: 2, backoff: 50 });
+      await consume(old, run, { concurrency: 2, backoff: 50 });
       await untilEmpty(current);
       expect(runs).toEqual(['acme a1', 'acme a2', 'acme a3', 'acme b1']);
       expect((await client.kv.list({ prefix: 'queue/upkeep/heads/' })).entries).toEqual([]);
@@ -234,22 +217,19 @@ describe.runIf(requirePeer('quorate') && needsHistory())('queues and the previou
       expect(runs).toEqual(['acme a', 'acme a', 'acme a', 'acme b']);
     });
 
-    it.each(['cancel', 'deleteDeadLetter'] as const)(
-      'a consumer repairs a group after %s of the old SDK',
-      async (method) => {
-        const { current, old } = await queueWith(method, 'a', 'b');
-        if (method === 'deleteDeadLetter') {
-          const stop = await consume(current, () => Promise.reject(new Error('the job fails')), { attempts: 1 });
-          await expect.poll(() => current.stats(), PATIENT).toMatchObject({ dead: 1 });
-          await stop();
-        }
-        expect(await old[method]('a')).toBe(true);
-        await current.add('c', { group: 'acme' });
-        const runs: string[] = [];
-        await consume(current, ({ value }) => runs.push(value), { concurrency: 2 });
-        await untilEmpty(current);
-        expect(runs).toEqual(['b', 'c']);
-      },
-    );
+    it.each(['cancel', 'deleteDeadLetter'] as const)('a group continues after %s of the old SDK', async (method) => {
+      const { current, old } = await queueWith(method, 'a', 'b');
+      if (method === 'deleteDeadLetter') {
+        const stop = await consume(current, () => Promise.reject(new Error('the job fails')), { attempts: 1 });
+        await expect.poll(() => current.stats(), PATIENT).toMatchObject({ dead: 1 });
+        await stop();
+      }
+      expect(await old[method]('a')).toBe(true);
+      await current.add('c', { group: 'acme' });
+      const runs: string[] = [];
+      await consume(current, ({ value }) => runs.push(value), { concurrency: 2 });
+      await untilEmpty(current);
+      expect(runs).toEqual(['b', 'c']);
+    });
   });
 });

@@ -477,7 +477,7 @@ describe('a queue with groups', () => {
     expect(await queue.stats()).toMatchObject({ ready: 4, delayed: 1, active: 1 });
   });
 
-  it('rejects a job with a group while the queue has a consumer of 0.10.0', async () => {
+  it('rejects only the job with a group while the queue has a stored consumer record of 0.10.0', async () => {
     const { cluster, other, queue } = await start();
     await other.kv.put(`${PREFIX}consumers/old`, JSON.stringify({ concurrency: 1, stopping: false }));
     const adding = [queue.add('x'), queue.add('a', { group: 'a' }), queue.add('y')];

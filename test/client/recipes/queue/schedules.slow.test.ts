@@ -118,12 +118,6 @@ describe('schedule', () => {
       expect(started).toEqual(['a@60', 'b@90']);
     },
   );
-
-  it('rejects while the queue has a consumer of 0.10.0', async () => {
-    const { other, queue } = await start();
-    await other.kv.put(`${KEYS.consumers}1`, '{"name":"old","concurrency":1,"stopping":false}');
-    await expect(queue.schedule('acme', EACH_MINUTE, 'a')).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  });
 });
 
 describe('a due time', () => {
