@@ -28,8 +28,6 @@ export interface WorkerRecord {
   readonly expected?: number | undefined;
   /** Set while the worker recovers from a lost lease. In the oldest worker, it reserves the free items. */
   readonly returning?: true | undefined;
-  /** Every worker writes it, because a worker of 0.10.0 obeys `failures/`, `quota` and `hung` only while all records have it. */
-  readonly tracksFailures?: true | undefined;
   /** Most items have failed on this worker. The workers without this flag share the free items. */
   readonly stalled?: true | undefined;
   /** The number of items that a `stalled` worker may own on trial. */
@@ -71,7 +69,7 @@ export function hasLastingWait({ wait, backoffMs }: ItemFailure): boolean {
 }
 
 export function encodeWorker(record: WorkerRecord): string {
-  const { name, count, prefix, address, expected, returning, stalled, tracksFailures, quota, hung, problem } = record;
+  const { name, count, prefix, address, expected, returning, stalled, quota, hung, problem } = record;
   return JSON.stringify({
     name,
     count,
@@ -80,7 +78,6 @@ export function encodeWorker(record: WorkerRecord): string {
     stalled,
     prefix,
     address,
-    tracksFailures,
     quota,
     hung,
     problem,
@@ -89,7 +86,7 @@ export function encodeWorker(record: WorkerRecord): string {
 
 export function decodeWorker(text: string): WorkerRecord | undefined {
   const fields = parseJsonObject(text);
-  const { name, count, prefix, address, expected, returning, stalled, tracksFailures, quota, hung, problem } = fields;
+  const { name, count, prefix, address, expected, returning, stalled, quota, hung, problem } = fields;
   const isCount = isNatural(count) && count >= 1 && count <= PARTITIONS_MAX;
   if (!isCount && typeof prefix !== 'string') return undefined;
   return {
@@ -99,7 +96,6 @@ export function decodeWorker(text: string): WorkerRecord | undefined {
     ...(isNatural(expected) && { expected }),
     ...(returning === true && { returning }),
     ...(stalled === true && { stalled }),
-    ...(tracksFailures === true && { tracksFailures }),
     ...(isNatural(quota) && { quota }),
     ...(isTexts(hung, PARTITIONS_MAX) && { hung }),
     ...(typeof problem === 'string' && { problem }),

@@ -254,7 +254,7 @@ class SetWorker {
   }
 
   get #fixedFields(): WorkerRecord {
-    return { name: this.#worker.deps.instance, ...this.#call.spec.fields, tracksFailures: true };
+    return { name: this.#worker.deps.instance, ...this.#call.spec.fields };
   }
 
   #canRun(id: string): boolean {

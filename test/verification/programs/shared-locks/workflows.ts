@@ -70,9 +70,7 @@ export class Workflows {
     const workflow = pick(random, this.#running);
     const { owner } = workflow;
     let grant = await this.#acquire(name, client, owner, random);
-    // Release 0.10.0 has no `attach`.
-    if (grant === null && chance(random, 0.3))
-      grant = (await client.mutex(NAME).attach?.({ owner, duration, timeout })) ?? null;
+    if (grant === null && chance(random, 0.3)) grant = await client.mutex(NAME).attach({ owner, duration, timeout });
     const sentAt = this.#cluster.now;
     if (grant === null && !(await this.#product.extendLock(client, NAME, { owner, duration, timeout }))) return;
     if (this.#running.includes(workflow)) {
