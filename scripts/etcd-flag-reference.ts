@@ -22,7 +22,6 @@ const QUORATE_ONLY: readonly OptionName[] = [
   'confirm-cluster',
   'console',
   'enable-reflection',
-  'founding-size',
   'grpc-server',
   'initial-root-password-file',
   'leave-on-scale-down',

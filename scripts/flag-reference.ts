@@ -17,7 +17,6 @@ This page lists every flag of the \`quorate\` command. [Configuration](../operat
 - Lists are comma-separated. In the config file they can also be arrays.
 - A boolean flag without a value means \`true\`. To turn one off, write \`--auto-tls=false\`.
 - A time in milliseconds can also be a Go duration, such as \`100ms\` or \`1m30s\`.
-- A deprecated alias works like the flag that replaces it. Setting both to different values is an error.
 `;
 
 export function flagReference(): string {

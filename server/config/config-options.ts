@@ -67,13 +67,11 @@ const bootstrapOptions = {
     .describe('Disaster recovery: keep the provisional or stopped cluster with this ID, as the log shows it'),
 };
 
-const bootstrapSize = integer(1, 9);
-
 const statefulSetOptions = {
   'peer-service': matching(/^([a-zA-Z0-9._-]{1,200})?$/, 'the name of a service')
     .prefault('')
     .describe('Headless Service of the StatefulSet. Peer URLs are derived from it and from --name'),
-  'bootstrap-size': bootstrapSize
+  'bootstrap-size': integer(1, 9)
     .prefault(3)
     .describe('With --peer-service: number of pods that bootstrap the cluster. Later pods join it'),
   'bootstrap-start': integer(0, 9_990)
@@ -223,11 +221,6 @@ const monitoringOptions = {
   'check-invariants': flag().describe('Check the Raft invariants after every step. Slow; for debugging'),
 };
 
-const deprecatedOptions = {
-  /** @deprecated Use `bootstrap-size`. */
-  'founding-size': bootstrapSize.optional().describe('Deprecated alias of --bootstrap-size'),
-};
-
 /** The options by topic, in the order of `--help`. The keys are the headings. */
 export const optionTopics: Readonly<Record<string, Readonly<Record<string, z.ZodType>>>> = {
   Member: memberOptions,
@@ -241,7 +234,6 @@ export const optionTopics: Readonly<Record<string, Readonly<Record<string, z.Zod
   'TLS on all ports': commonTlsOptions,
   Authentication: authOptions,
   'Monitoring and logging': monitoringOptions,
-  Deprecated: deprecatedOptions,
 };
 
 export const optionsSchema = z.object({
@@ -256,7 +248,6 @@ export const optionsSchema = z.object({
   ...commonTlsOptions,
   ...authOptions,
   ...monitoringOptions,
-  ...deprecatedOptions,
 });
 
 export type OptionName = keyof typeof optionsSchema.shape;

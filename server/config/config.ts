@@ -293,8 +293,8 @@ function configFrom(
   // Constraints between options are checked only when every single value is valid.
   if (!parsed.success)
     throw new ConfigError([...earlier, ...parsed.error.issues.map((issue) => formatIssue(issue, given))]);
-  const values = withPeerService(withAlias(parsed.data));
-  const broken = [...conflictingAlias(parsed.data, given), ...constraintProblems(values, purpose)].map(
+  const values = withPeerService(parsed.data);
+  const broken = constraintProblems(values, purpose).map(
     ([name, text]) => `${given.get(name)?.source ?? name}: ${text}`,
   );
   throwIfAny([...earlier, ...broken]);
@@ -354,20 +354,6 @@ function configFrom(
     enableReflection: values['enable-reflection'],
     checkInvariants: values['check-invariants'],
   };
-}
-
-/** Applies `founding-size`, the deprecated alias of `bootstrap-size`. */
-function withAlias(values: OptionValues): OptionValues {
-  return { ...values, 'bootstrap-size': values['founding-size'] ?? values['bootstrap-size'] };
-}
-
-function conflictingAlias(values: OptionValues, given: ReadonlyMap<OptionName, GivenValue>): Problem[] {
-  const { 'founding-size': alias, 'bootstrap-size': size } = values;
-  const source = given.get('bootstrap-size')?.source;
-  if (source === undefined || alias === undefined || alias === size) return [];
-  return [
-    ['founding-size', `${alias} conflicts with ${source}, which is ${size}: remove the deprecated founding-size`],
-  ];
 }
 
 function keptHistory(values: OptionValues): Retention {

@@ -12,6 +12,8 @@ const TYPOS_MAX = 2;
 const SECURITY_WORD = /PASSWORD|CERT|CA_FILE|CRL|TLS|AUTH/i;
 /** The variables that locate the data or the other settings. */
 const LOCATIONS = ['QUORATE_DATA_DIR', 'QUORATE_CONFIG_FILE'];
+/** Removed variables with their successors. A member that ignored one could bootstrap a cluster of another size. */
+const REMOVED_VARIABLES = new Map([['QUORATE_FOUNDING_SIZE', 'QUORATE_BOOTSTRAP_SIZE']]);
 
 /** Variables of the SDK and quoratectl, which a member ignores without a warning. */
 const CLIENT_VARIABLES = ['CONTEXT', 'ENDPOINTS', 'OUTPUT', 'PASSWORD', 'PASSWORD_FILE', 'TIMEOUT', 'USER'].map(
@@ -40,7 +42,9 @@ export function checkOwnVariables(
   for (const [name, value = ''] of Object.entries(environment)) {
     if (!/^QUORATE_/i.test(name) || value === '' || harmless.includes(name) || isServiceVariable(name)) continue;
     const isSecuritySetting = SECURITY_WORD.test(name) && !CLIENT_TLS_VARIABLES.includes(name);
-    if (isSecuritySetting || misspells(name, essential, environment)) problems.push(refusedVariable(name, known));
+    const successor = REMOVED_VARIABLES.get(name);
+    if (successor !== undefined) problems.push(`${name} was removed: set ${successor} instead`);
+    else if (isSecuritySetting || misspells(name, essential, environment)) problems.push(refusedVariable(name, known));
     else warnings.push(ignoredVariable(name, known));
   }
   return { problems, warnings };

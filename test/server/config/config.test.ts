@@ -139,7 +139,6 @@ const goodValues: readonly GoodValue[] = [
   { flag: 'force-new-cluster', value: 'true', expected: { forceNewCluster: true } },
   { flag: 'bootstrap-size', value: '9', expected: { joinsByItself: false } },
   { flag: 'bootstrap-start', value: '5', expected: { joinsByItself: false } },
-  { flag: 'founding-size', value: '9', expected: { joinsByItself: false } },
   { flag: 'initial-cluster-token', value: 'blue', expected: { initialClusterToken: 'blue' } },
   { flag: 'cert-file', value: '', expected: { clientTls: { certFile: '' } } },
   { flag: 'key-file', value: '', expected: { clientTls: { keyFile: '' } } },
@@ -296,7 +295,6 @@ const badValues: readonly (readonly [flag: string, value: string, message: strin
   ['bootstrap-start', '-1', 'must be an integer from 0 to 9990'],
   ['peer-client-cert-file', 'cert.pem', 'peer-client-key-file'],
   ['peer-client-key-file', 'key.pem', 'peer-client-cert-file'],
-  ['founding-size', '0', 'must be an integer from 1 to 9'],
   ['initial-cluster-token', 'a b', 'must be 1 to 128 printable ASCII characters'],
   ['cert-file', 'a.pem', 'key-file: is needed with cert-file'],
   ['key-file', 'a.key', 'cert-file: is needed with key-file'],
@@ -461,27 +459,16 @@ it('--discovery-srv cannot be combined with --initial-cluster or --peer-service'
   ]);
 });
 
-describe('the deprecated option founding-size', () => {
-  const alias = 'founding-size';
-  const name = 'bootstrap-size';
-  const pod = ['--name=q-2', '--peer-service=q'];
-
-  it(`works like its replacement ${name} as a flag, a variable, a file key and in createConfig`, () => {
-    const expected = configOf([...pod, `--${name}=2`]);
-    expect(expected).not.toEqual(configOf(pod));
-    expect(configOf([...pod, `--${alias}=2`])).toEqual(expected);
-    expect(configOf(pod, { [environmentName(alias)]: '2' })).toEqual(expected);
-    expect(configOf([...pod, '--config-file', fileWith(`{"${alias}": 2}`)])).toEqual(expected);
-    expect(createConfig({ name: 'q-2', 'peer-service': 'q', [alias]: 2 })).toEqual(expected);
-  });
-
-  it(`may be combined with its replacement ${name} only with the same value`, () => {
-    expect(problemsOf([`--${name}=2`, `--${alias}=2.0`])).toEqual([]);
-    expect(problemsOf([`--${name}=2`], { [environmentName(alias)]: '1' })).toEqual([
-      `${environmentName(alias)}: 1 conflicts with --${name}, which is 2: remove the deprecated ${alias}`,
-    ]);
-    expect(() => createConfig({ [name]: 2, [alias]: 1 })).toThrow('conflicts with');
-  });
+it('refuses the removed option founding-size as a flag, a variable, a file key and in createConfig', () => {
+  const unknown = expect.stringContaining('founding-size is unknown');
+  expect(problemsOf(['--founding-size=2'])).toEqual([unknown]);
+  expect(problemsOf([], { QUORATE_FOUNDING_SIZE: '2' })).toEqual([
+    'QUORATE_FOUNDING_SIZE was removed: set QUORATE_BOOTSTRAP_SIZE instead',
+  ]);
+  expect(problemsOf(['--config-file', fileWith('{"founding-size": 2}')])).toEqual([
+    expect.stringMatching(/founding-size.* is unknown/),
+  ]);
+  expect(() => createConfig({ 'founding-size': 2 } as object)).toThrow('founding-size is unknown');
 });
 
 describe('the precedence of server options', () => {
