@@ -95,12 +95,11 @@ export type { Barrier, EnterOptions, Presence } from './recipes/barriers/barrier
 export type {
   CampaignOptions,
   Election,
-  FullElection,
   Leader,
   LeadOptions,
   Observation,
 } from './recipes/elections/election.js';
-export type { FullTerm, Term } from './recipes/elections/term.js';
+export type { Term } from './recipes/elections/term.js';
 export type { Grant, GrantState } from './recipes/locks/grant.js';
 export type {
   CallbackEvent,

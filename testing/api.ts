@@ -29,7 +29,7 @@ export interface TestClusterOptions {
 /** The options of `connect` that apply to a client of a test cluster. By default, warnings go to the timeline. */
 export type TestClientOptions = Pick<
   ConnectOptions,
-  'namespace' | 'auth' | 'timeout' | 'connectTimeout' | 'logger' | 'strictOptions' | 'waitForOwnLocks'
+  'namespace' | 'auth' | 'timeout' | 'connectTimeout' | 'logger' | 'waitForOwnLocks'
 >;
 
 /** A client, a member, or the name of either. */

@@ -49,7 +49,6 @@ const CLIENT_OPTIONS: NamesOf<TestClientOptions> = {
   auth: true,
   timeout: true,
   connectTimeout: true,
-  strictOptions: true,
   waitForOwnLocks: true,
   logger: true,
 };

@@ -31,8 +31,6 @@ export interface ConnectOptions extends PlainOptions {
   readonly connectTimeout?: number;
   /** Receives the client's log messages. Default: warnings and errors become process warnings of type QuorateWarning. */
   readonly logger?: Logger;
-  /** Has no effect: options are always checked. `false` throws INVALID_ARGUMENT. */
-  readonly strictOptions?: boolean;
   /**
    * Makes mutexes, read-write locks and `@WithLock` wait for a lock that this process holds, as `client.locks` does,
    * instead of rejecting with GRANT_OWNED. A suspected self-deadlock logs a warning after 3 seconds. Default: false.
@@ -88,7 +86,6 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
   leaseRenewer: true,
   name: true,
   random: true,
-  strictOptions: true,
   waitForOwnLocks: true,
 };
 export const AUTH_OPTIONS: NamesOf<Login & Pick<FileCredentials, 'passwordFile'>> = {
@@ -99,14 +96,12 @@ export const AUTH_OPTIONS: NamesOf<Login & Pick<FileCredentials, 'passwordFile'>
 };
 
 /** Validates the options that would otherwise throw in a background callback, where the user cannot catch the error. */
-export function checkTypes({ logger, name, random, strictOptions = true }: WithPasswordFile<ConnectOptions>): void {
+export function checkTypes({ logger, name, random }: WithPasswordFile<ConnectOptions>): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);
   if (name !== undefined && typeof name !== 'string') throw invalidArgument('name must be text');
   if (random?.ids !== undefined && typeof random.ids?.below !== 'function')
     throw invalidArgument('random.ids has no method below');
-  if (strictOptions !== true)
-    throw invalidArgument('strictOptions cannot be turned off: remove it, and correct the calls that fail');
 }
 
 /** Returns the TLS settings, or undefined for plaintext. `isSecure` is undefined for endpoints without a scheme. */

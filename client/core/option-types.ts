@@ -124,7 +124,6 @@ export const OPTION_TYPES = {
     'skipDeadLetters',
     'steal',
     'stepFaults',
-    'strictOptions',
     'virtualGlobals',
     'waitForOwnLocks',
     'waitForRelease',

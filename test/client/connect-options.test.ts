@@ -28,7 +28,7 @@ async function expectRefused(endpoints: string | undefined, given: object, text:
 describe('the options of a connection', () => {
   it.each([
     ['a:1', { timeOut: 5 }, 'has no option "timeOut"'],
-    ['a:1', { strictOptions: false }, 'strictOptions'],
+    ['a:1', { strictOptions: true }, 'has no option "strictOptions"'],
     ['a:1', { tls: { rejectUnauthorized: false } }, 'tls has no option "rejectUnauthorized"'],
     ['a:1', { tls: { certFile: file } }, 'both the client certificate and its key'],
     ['a:1', { tls: { keyFile: file } }, 'both the client certificate and its key'],

@@ -20,7 +20,6 @@ const connectOptions: Readonly<Record<OptionName, true>> = {
   proxy: true,
   name: true,
   logger: true,
-  strictOptions: true,
   waitForOwnLocks: true,
   leaseRenewer: true,
   clock: true,

@@ -8,7 +8,7 @@ import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
 import { CRON_OPTIONS, type CronOptions, type IntervalCronOptions } from '../../recipes/cron/spec.js';
 import type { LeadOptions } from '../../recipes/elections/election.js';
-import type { FullTerm } from '../../recipes/elections/term.js';
+import type { Term } from '../../recipes/elections/term.js';
 import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';
 
@@ -69,12 +69,12 @@ export function ClusterCron(name: string, options: CronOptions | IntervalCronOpt
  * @example
  * ```ts
  * @LeaderOnly('indexer')
- * async index(term: FullTerm): Promise<void> {
+ * async index(term: Term): Promise<void> {
  *   while (!term.stopSignal.aborted) await this.indexNextBatch(term.token);
  * }
  * ```
  */
-export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<FullTerm> {
+export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<Term> {
   checkOptions('@LeaderOnly', options, LEADER_ONLY_OPTIONS);
   if (options.ttl !== undefined) checkTtl('ttl', options.ttl);
   reconnectMsOf(options);

@@ -95,9 +95,6 @@ export interface Leader {
 /** The state of an election: the leader with its fencing token as `term`, or null if there is no leader. */
 export type Observation = { readonly leader: Leader; readonly term: number } | null;
 
-/** An alias of {@link Election}. */
-export type FullElection = Election;
-
 /** Elects one leader at a time among the candidates that use the same name. */
 export class Election {
   static {

@@ -156,9 +156,6 @@ export class Term implements AsyncDisposable {
   }
 }
 
-/** An alias of {@link Term}. */
-export type FullTerm = Term;
-
 /** Checks and copies the value that a leader publishes. */
 export function valueFrom(value: Bytes): Buffer {
   checkBytesOfAnyRealm('value', value);

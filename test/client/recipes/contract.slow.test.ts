@@ -106,9 +106,8 @@ describe('the shared contract tests of the SDK recipes (mutex, queue, cron and o
 
 describe.each(column('create'))('client.%s', (recipe, create) => {
   it('rejects a name that is not a string', async () => {
-    const strict = await cluster.connect('strict', { strictOptions: true });
     for (const name of [undefined, null, {}, 7]) {
-      const creating = async () => create(name === 7 ? strict : client, name as string, {});
+      const creating = async () => create(client, name as string, {});
       await expect(creating()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     }
   });

@@ -12,7 +12,7 @@ let other: Client;
 let stopping: AbortController;
 beforeEach(async () => {
   cluster = await testCluster({ members: 1, stallTimeout: Infinity });
-  client = await cluster.connect('first', { strictOptions: true });
+  client = await cluster.connect('first');
   other = await cluster.connect('other');
   stopping = new AbortController();
 });
@@ -203,7 +203,7 @@ describe('client.close', () => {
   });
 });
 
-describe('a client with strictOptions', () => {
+describe('a client', () => {
   it.each<[string, () => unknown]>([
     [
       'ttl together with lease',

@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type FullTerm, put, QuorateError, whenHeld } from '../../../../client/index.js';
+import { put, QuorateError, type Term, whenHeld } from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { errorOf, startCluster } from '../../fixture.js';
 
@@ -13,7 +13,7 @@ async function start() {
   return { cluster, client, warnings, election: client.election('e'), rival: other.election('e') };
 }
 
-const abortsOf = (term: FullTerm): boolean[] => [term.signal.aborted, term.stopSignal.aborted, term.lostSignal.aborted];
+const abortsOf = (term: Term): boolean[] => [term.signal.aborted, term.stopSignal.aborted, term.lostSignal.aborted];
 
 describe('election.leader', () => {
   it('returns the same state as observe, and null without a leader', async () => {

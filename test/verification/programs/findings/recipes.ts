@@ -1,12 +1,12 @@
 /** The recipes of the programs. A new entry joins all kinds of plan, and needs no other change. */
 import { z } from 'zod';
-import type { Client, FullTerm, Grant, Partition, WorkItem } from '../../../../client/index.js';
+import type { Client, Grant, Partition, Term, WorkItem } from '../../../../client/index.js';
 import { INPUT_PREFIX, queueOf } from '../inputs.js';
 import type { Service } from './plan.js';
 import type { App, Run, ServiceRun, World } from './world.js';
 
 /** The argument of a callback that runs until it is stopped. */
-export type Handle = FullTerm | Grant | Partition | WorkItem<unknown>;
+export type Handle = Term | Grant | Partition | WorkItem<unknown>;
 
 interface Context {
   readonly world: World;
