@@ -61,7 +61,7 @@ export async function register(
       )
       .then(
         put(keys.last, newLast),
-        ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }, specEntry?.text()))]),
+        ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }))]),
         ...(isTriggered && !isKnown && !keepsTiming ? [put(keys.triggered, slotText(since + 1))] : []),
       );
     if ((await commitWithRetries(deps, { signal }, txn)).ok) return 'written';

@@ -165,13 +165,8 @@ export function policyFrom(options: Readonly<Partial<Record<keyof Policy, unknow
   };
 }
 
-/**
- * Encodes a spec. `previous` is the stored spec that it replaces. A spec with `every` keeps the `rule` of `previous`, because a
- * client without support for `every` treats a spec that has no rule as unreadable, and overwrites it.
- */
-export function specText({ since, carried, ...spec }: StoredSpec, previous = ''): string {
-  const { rule, timezone, dayFields } = parseJsonObject(previous);
-  return JSON.stringify({ rule, timezone, dayFields, ...spec, since: slotText(since), carried: carried.map(slotText) });
+export function specText({ since, carried, ...spec }: StoredSpec): string {
+  return JSON.stringify({ ...spec, since: slotText(since), carried: carried.map(slotText) });
 }
 
 export function storedSpecFrom(text: string): StoredSpec | undefined {
@@ -179,6 +174,7 @@ export function storedSpecFrom(text: string): StoredSpec | undefined {
   const since = typeof stored['since'] === 'string' ? slotIn(stored['since']) : undefined;
   if (since === undefined) return undefined;
   try {
+    // Release 0.11.0 stores an interval together with the rule that it has replaced.
     const timing = timingIn(stored['every'] === undefined ? stored : { every: stored['every'] });
     return { ...timing, ...policyFrom(stored), since, carried: slotsFrom(stored['carried']) };
   } catch {

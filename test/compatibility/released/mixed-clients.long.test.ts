@@ -180,18 +180,17 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['previous', 'curr
 
       const old = await join('previous', rule);
       const upgraded = await join('current', { every });
-      await expectRun(old, 1_000);
-      const restarted = await join('previous', rule);
-      await Promise.all([old.close(), restarted.close()]);
-      await expectRun(upgraded, every);
-      const rolledBack = await join('previous', rule);
       await upgraded.close();
-      await expectRun(rolledBack, 1_000);
+      await expectRun(old, every);
       const reverted = await join('current', rule);
-      await rolledBack.close();
+      await old.close();
       await expectRun(reverted, 1_000);
-      // Only the first rule, the interval and the last rule were written.
-      expect((await kv.get('cron/deployed/spec'))?.version).toBe(3);
+      // The previous release stores an interval together with the rule that it has replaced.
+      const rolledBack = await join('previous', { every });
+      await rolledBack.close();
+      await expectRun(reverted, every);
+      // No instance has overwritten the registration of a later one.
+      expect((await kv.get('cron/deployed/spec'))?.version).toBe(4);
       expect(new Set(runs.map(({ at }) => at)).size).toBe(runs.length);
       await reverted.close();
     });

@@ -50,7 +50,7 @@ it('makes all instances follow a change from a rule to an interval and back', as
   expect((await client.schedules.list())[0]).not.toHaveProperty('every');
 });
 
-it('stores a rule in a fixed format, and keeps it beside the intervals that replace it', async () => {
+it('stores a rule or an interval in a fixed format', async () => {
   const rule = '{"rule":"0 3 * * *","timezone":"UTC","dayFields":"both",';
   const policy = '"missed":"once","startWithin":null,"overlap":"forbid","retries":0,"spread":0,"keep":50,"version":0,';
   const timings = [{ rule: '0 3 * * *' }, { every: 60_000 }, { every: 90_000 }, { rule: '0 3 * * *' }];
@@ -60,8 +60,8 @@ it('stores a rule in a fixed format, and keeps it beside the intervals that repl
     await all.until(index + 1);
     texts.push((await client.kv.get('cron/job/spec'))?.text().replace(/"since":"[^"]+",/, ''));
   }
-  const intervals = ['', '"every":60000,', '"every":90000,', ''];
-  expect(texts).toEqual(intervals.map((every) => `${rule}${every}${policy}"carried":[]}`));
+  const stored = [rule, '{"every":60000,', '{"every":90000,', rule];
+  expect(texts).toEqual(stored.map((timing) => `${timing}${policy}"carried":[]}`));
 });
 
 it.each([
