@@ -8,6 +8,9 @@ export interface RecordedCommand extends Omit<Outcome, 'bytes'> {
   readonly command: string;
 }
 
+/** The JSON fields that may be missing, each with its upgrade step in CHANGELOG.md. */
+const REMOVED_FIELDS = ['.consumers[].isExcluded: boolean'];
+
 /** Parses a file that test/ctl/transcript.ts wrote. */
 export function readTranscript(file: string): readonly RecordedCommand[] {
   const [, ...entries] = readFileSync(file, 'utf8').split(/^\$ quoratectl /m);
@@ -27,7 +30,7 @@ export function expectCompatible(actual: Outcome, recorded: RecordedCommand): vo
   if (recorded.command.endsWith(' -o raw')) {
     expect.soft(maskVaryingWords(actual.output), label).toBe(maskVaryingWords(recorded.output));
   } else if (/ -o jsonl?$/.test(recorded.command)) {
-    const fields = new Set(jsonFields(actual));
+    const fields = new Set([...jsonFields(actual), ...REMOVED_FIELDS]);
     expect
       .soft(
         jsonFields(recorded).filter((field) => !fields.has(field)),

@@ -17,7 +17,9 @@ import {
   begunTerm,
   startFeeds,
   storePartitions,
+  storeQueueGroups,
   storeQueues,
+  storeQueueSchedules,
   storeSchedules,
   storeServices,
   storeWorkSet,
@@ -75,6 +77,8 @@ const setups: Readonly<Record<string, Setup | undefined>> = {
   queues: ({ client }) => storeQueues(client),
   feeds: ({ client, server }) => startFeeds(client, server),
   'work-sets': ({ client }) => storeWorkSet(client),
+  'queue-groups': storeGroups,
+  'queue-schedules': ({ client }) => storeQueueSchedules(client),
 };
 
 const fakeClusters = new Map<string, readonly FakeMember[]>([
@@ -166,6 +170,16 @@ function stdinFor({ command, code }: RecordedCommand): string {
 async function grantLease(member: Member): Promise<Prepare> {
   const [id = ''] = await rawLines(member, 'leases grant 600');
   return (command) => command.replace(ID, id);
+}
+
+/** Creates the groups of queue-groups.txt. The group `globex` was added after the commands that cancel groups. */
+async function storeGroups({ client }: Member): Promise<Prepare> {
+  await storeQueueGroups(client);
+  return async (command) => {
+    if (command === 'queues show hooks')
+      for (const id of ['next', 'last']) await client.queue('hooks').add('job', { id, group: 'globex' });
+    return command;
+  };
 }
 
 /** Creates the holders, waiters and leaders of locks.txt, and replaces them as its commands remove them. */
