@@ -47,8 +47,8 @@ async function documentedValues(defaults: object): Promise<string[]> {
     .filter((block) => Object.keys(block).every((key) => key in defaults));
   const flags = [...text.matchAll(/--set ([^\s`]+)/g)].map(([, assignment = '']) => assignment);
   // A restore needs a live cluster. DESCRIBED has a number for the placeholder in replicaCount=COUNT.
-  // `locks` is an alias in a parent chart.
-  const usable = flags.filter((flag) => !/^(restore\.|locks\.|replicaCount=)/.test(flag));
+  // `locks` is an alias in a parent chart. An empty value undoes an earlier assignment.
+  const usable = flags.filter((flag) => !/^(restore\.|locks\.|replicaCount=)|=$/.test(flag));
   return [...blocks.flatMap((block) => assignments(block)), ...usable];
 }
 

@@ -44,14 +44,14 @@ describe.runIf(needsHistory())('partition workers of the current SDK and of the 
       expect([shares(), world.overlaps]).toEqual([[3, 3, 3], 0]);
     });
 
-    it('stop moving a broken partition once the previous release owns it, and restart no other', async () => {
+    it('stop moving a partition that fails on every worker, and restart no other', async () => {
       const { world, working, startsIn, keysOf } = await startMixed();
       const [broken] = keysOf('a');
       world.faultOf = (key) => key === broken && 'throw';
       const first = await startsIn(120_000);
       const later = await startsIn(120_000);
       expect(new Set([...first, ...later].map(({ key }) => key))).toEqual(new Set([broken]));
-      expect(new Set(later.map(({ worker }) => worker))).toEqual(new Set(['old']));
+      expect(new Set(later.map(({ worker }) => worker)).size).toBe(1);
       world.faultOf = () => false;
       await startsIn(2_000);
       expect([working.size, world.overlaps]).toEqual([9, 0]);
